@@ -7,7 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness.command import Command
 from harness.group import Group
-from harness.programs import wait_for
 
 NOW = int(time.time())
 
@@ -50,7 +49,7 @@ def test_import_skips_a_past_expiry_in_every_spelling(group, tmp_path):
 
 def test_new_expiry_of_a_list_needs_no_quota(group):
     assert group.request("POST", "lists/l", "small", json={"op": "push", "values": ["x"] * 1000}).status_code == 201
-    wait_for("feature level 7", lambda: group.request("PATCH", "keys/l?ttl=1h", "small").status_code == 200)
+    assert group.request("PATCH", "keys/l?ttl=1h", "small").status_code == 200
     assert group.request("PUT", "keys/l", "small", headers={"KV-Kind": "list"}, json=["y"] * 1000).status_code == 204
     assert group.request("PATCH", "keys/l", "small", headers={"KV-Kind": "list"}, json=["z"] * 1000).status_code == 200
 

@@ -13,7 +13,7 @@ replace: ">= Level::PAGES"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "wrong_header"]
 ---
 name: the-redis-port-trusts-a-header
-proves: a Redis write to a torn collection destroys nothing at any level
+proves: a Redis write to a torn collection destroys nothing
 file: node/src/redis/executor/overlay/plan.rs
 find: "put.paged.id != stored.id || put.pages.is_empty()"
 replace: "true"

@@ -9,8 +9,8 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 name: a-reader-does-not-prevent-early-paging
 proves: a program that follows the feed gets every value
 file: node/core/src/app/collections/early_paging.rs
-find: "is_due && view.level()"
-replace: "false && is_due && view.level()"
+find: "tenant.paging.needs_read_recorded(now_ms)"
+replace: "false && tenant.paging.needs_read_recorded(now_ms)"
 check: [dev/pytest, tests/redis/test_early_paging.py, -k, reader_on_a_follower]
 prepare: [[dev/cargo, build, --bin, kvnode]]
 ---

@@ -99,13 +99,6 @@ find: " && !space.is_stalled(leader)"
 replace: ""
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::disk_faults::members_stay_ready_when_all_disks_hang"]
 ---
-name: an-earlier-release-gets-the-short-lease
-proves: a leader of an earlier release keeps the full lease that its reads rely on
-file: node/core/src/raft/leadership/early_election.rs
-find: '< SHORT_LEASE_LEVEL'
-replace: '< Level::FIRST'
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::early_elections::leader_of_an_earlier_release"]
----
 name: apply-runs-ahead-of-the-disk
 proves: no member applies an entry that its own log does not have on disk
 file: node/core/src/raft/engine/state_machine.rs
@@ -164,13 +157,6 @@ file: node/core/src/raft/read/linearizable.rs
 find: "Barrier::Lease => read_lease(core),"
 replace: "Barrier::Lease => read_lease(core) * 4,"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::early_elections::live_leader"]
----
-name: multi-write-entries-ignore-the-level
-proves: no multi-write entry is proposed below the feature level that it needs
-file: node/core/src/raft/write/queue.rs
-find: "EntryLimit::OneCommand => Duration::ZERO,"
-replace: "EntryLimit::OneCommand => Duration::MAX,"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::write"]
 ---
 name: one-follower-starts-an-early-election
 proves: one follower with a broken link does not depose a healthy leader

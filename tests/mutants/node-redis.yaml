@@ -94,14 +94,6 @@ replace: "self.data.auth.tls_mode() > TlsMode::Required"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, external_tokens]
 ---
-name: an-exact-expiry-needs-no-level
-proves: members of the previous release never get an entry with Ttl::At
-file: node/state/src/state/operation.rs
-find: "Level::EXACT_EXPIRY"
-replace: "Level::FULL_API"
-prepare: [[make, programs]]
-check: [dev/pytest, tests/redis, -k, waits_for_the_feature]
----
 name: watch-misses-rest
 proves: a transaction fails if REST has created and deleted a watched key
 file: node/src/redis/executor/unit.rs

@@ -268,10 +268,10 @@ replace: "if old.is_some_and(|old| old.is_separate() && old.revision == 0) {"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::values"]
 ---
 name: accounts-are-written-below-their-level
-proves: no account row is written while the previous release may be in the group
+proves: a log of level 4 replays without account rows
 file: node/state/src/state/accounts/commands.rs
-find: batch.tables.level < Level::ACCESS
-replace: batch.tables.level < Level::SHARDS
+find: batch.tables.level < Level::AUDIT_TRAIL
+replace: batch.tables.level < Level(4)
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::accounts::audit"]
 ---
 name: an-abandoned-scan-keeps-reading
@@ -466,13 +466,6 @@ file: node/state/src/state/snapshot/receiver.rs
 find: "max_level.ensure_supports(header.level)?;"
 replace: "let _ = max_level.ensure_supports(header.level);"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::level::snapshot"]
----
-name: weight-ignores-the-feature-level
-proves: a weight is proposed only once every member stores it
-file: node/state/src/state/entries/command.rs
-find: '=> Level::WEIGHT,'
-replace: '=> Level::ACCESS,'
-check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::weight"]
 ---
 name: a-kill-undoes-a-revocation
 proves: a restarted member does not accept a credential whose revocation it had applied

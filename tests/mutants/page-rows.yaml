@@ -103,13 +103,6 @@ find: '&self.key, self.growth,'
 replace: '&self.key, self.paged.bytes,'
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, full_disks_and_eviction_count_only_growth]
 ---
-name: paging-starts-at-level-7
-proves: a group that can roll back to 0.4.0 stores no pages
-file: node/state/src/state/level.rs
-find: 'PAGES: Level = Level(8)'
-replace: 'PAGES: Level = Level(7)'
-check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, page_commands_are_stable_and_need_level_8]
----
 name: unreadable-page-is-a-refusal
 proves: a member that cannot read a row does not diverge from the others
 file: node/state/src/state/collection.rs

@@ -54,23 +54,6 @@ replace: ''
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves, -k, test_backup_omits_passwords]
 ---
-name: a-password-is-stored-below-its-level
-proves: no member gets a holder that it cannot decode
-file: node/state/src/state/entries/command.rs
-find: 'access.has_passwords() => Level::PASSWORDS'
-replace: 'access.has_passwords() => Level::ACCESS'
-prepare: [[make, programs]]
-check: [dev/pytest, tests/access, -k, test_password_waits_for]
----
-name: a-password-moves-below-its-level
-proves: a move carries no password to a shard that cannot decode it
-file: node/state/src/state/entries/command.rs
-find: 'command.has_passwords() => Level::PASSWORDS'
-replace: 'command.has_passwords() => Level::MOVES'
-prepare: [[make, programs]]
-environment: {KVFLEET_SIZE: full}
-check: [dev/pytest, tests/moves, -k, test_shard_below_the_feature_level]
----
 name: a-dump-prints-a-password-hash
 proves: dump-log hides the hash
 file: node/src/dump_log/access.rs

@@ -34,14 +34,6 @@ replace: "(Paged { id: 0, ..paged }, Vec::new())"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/test_collections.py, -x, -k, through_renames]
 ---
-name: the-executor-pages-at-level-7
-proves: a shard that can return to 0.4.0 has no pages
-file: node/src/redis/executor/overlay/paging.rs
-find: "self.level < Level::PAGES"
-replace: "self.level < Level::EXACT_EXPIRY"
-prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/redis/test_collections.py, -x, -k, below_the_feature_level]
----
 name: a-producer-exceeds-the-quota
 proves: only consumers may use the margin above the quota
 file: node/src/redis/executor/draining.rs

@@ -137,11 +137,3 @@ file: node/state/src/state/entries/write.rs
 find: "(Some(flags), Response::Written { .. })"
 replace: "(Some(flags), _)"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::notifications::refused_write_keeps"]
----
-name: notification-setting-moves-below-its-level
-proves: a shard whose members would drop the setting does not get it
-file: node/state/src/state/entries/command.rs
-find: "Command::Transfer(command) if command.has_notifications() => Level::NOTIFICATIONS,"
-replace: ""
-prepare: [[make, programs]]
-check: [dev/pytest, tests/moves/test_notification_setting.py, -k, below_the_feature_level]

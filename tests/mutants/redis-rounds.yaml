@@ -115,14 +115,6 @@ replace: "..bounds::LONG_KEY"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, cannot_exist]
 ---
-name: a-long-key-is-written-at-level-7
-proves: no member of an earlier release gets an operation that it would refuse
-file: node/state/src/state/operation.rs
-find: "=> Level::LONG_KEYS"
-replace: "=> Level::FIRST"
-prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/redis, -x, -k, long_key_waits]
----
 name: a-subscription-changes-during-a-commit
 proves: the recipients that a round has chosen stay the same until its commit
 file: node/src/redis/pubsub/channels.rs

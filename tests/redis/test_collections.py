@@ -148,12 +148,9 @@ def test_blocked_pops_of_sorted_sets_and_lists_wait_for_their_own_type(paging):
     assert waiting[0].read() == [b"k", b"d"]
 
 
-def test_nothing_is_paged_below_the_feature_level_and_rewrites_are_reported(tmp_path):
-    with RedisGroup(tmp_path, size=1, flags=["--max-level=7"]) as group:
-        wire = Wire(group.new_tenant(maxValueSize=100_000))
-        replies = [wire("RPUSH", "list", "v" * 60_000), wire("RPUSH", "list", "v" * 60_000), wire("XADD log * f v")]
-        assert kinds(replies) == [":1", "-OOM", "-TRYAGAIN"]
-        assert "feature level 8" in replies[2]
+def test_rewrites_below_a_fixed_threshold_are_reported(tmp_path):
+    with RedisGroup(tmp_path, size=1, flags=["--redis-page-above=1Mi"]) as group:
+        wire = Wire(group.new_tenant())
         wire("HSET", "hash", "large", "v" * 70_000)
         assert [wire("HINCRBY hash n 1") for _ in range(100)][-1] == ":100"
         wait_for("the warning", lambda: "spec.redis.pageAbove" in group.members[0].log_tail())

@@ -138,17 +138,9 @@ def test_deposed_leader_serves_no_stale_read(tmp_path):
             assert wire.read() != b"old", "a stale read"
 
 
-def test_setting_waits_for_its_feature_level_and_survives_a_restart(tmp_path):
-    with Group(tmp_path, TENANTS, flags=["--max-level=9"]) as group:
+def test_setting_survives_a_restart(tmp_path):
+    with Group(tmp_path, TENANTS) as group:
         (member,) = group.members
-        assert reported_level(group, "cache") == "linearizable"
-        assert "consistency waits for a higher feature level" in member.log.read_text()
-
-        member.kill()
-        group.flags = []
-        group.resume(member)
-        wait_for("the setting", lambda: reported_level(group, "cache") == "leader")
-
         member.kill()
         member.start(group.command(member, without=("tenants", "signing-key", "credentials-dir")))
         group.wait_until_serving()

@@ -1,4 +1,4 @@
-"""Medium collections are paged without a setting, and programs of 0.6.0 that scan them or follow the feed see no difference."""
+"""Medium collections are paged without a setting, and programs that scan them or follow the feed see no difference."""
 
 import itertools
 import json
@@ -12,16 +12,6 @@ STREAM = {"Accept": "application/x-ndjson"}
 #: A hash with this value has exactly 1 MiB, and eight rewrites of it start early paging.
 BALLAST = "b" * ((1 << 20) - len('{"ballast":"","n":"0"}'))
 FIELDS = {f"field {number:03}": "v" * 100 for number in range(200)}
-
-
-def wait_for_level(group, level=10):
-    """Members are ready before they have reached their highest feature level."""
-    wait_for("the feature level", lambda: group.admin("GET", "members", group.leader()).json().get("level", 0) >= level)
-
-
-@pytest.fixture(scope="module", autouse=True)
-def newest_level(group):
-    wait_for_level(group)
 
 
 def paged_keys(group, tenant):
@@ -211,10 +201,8 @@ def test_explicit_8_mib_keeps_a_hash_flat_that_the_default_pages(tmp_path):
             assert (client.hscan("hash", count=1)[0] == 0) == is_flat
 
 
-@pytest.mark.parametrize(("flag", "level"), [("--max-level=9", 9), ("--redis-page-above=1Mi", 10)])
-def test_lower_level_or_fixed_threshold_prevents_early_paging(tmp_path, flag, level):
-    with RedisGroup(tmp_path, size=1, flags=[flag]) as group:
-        wait_for_level(group, level)
+def test_fixed_threshold_prevents_early_paging(tmp_path):
+    with RedisGroup(tmp_path, size=1, flags=["--redis-page-above=1Mi"]) as group:
         tenant = group.new_tenant()
         client = tenant.client()
         rewrite(client)
@@ -224,7 +212,6 @@ def test_lower_level_or_fixed_threshold_prevents_early_paging(tmp_path, flag, le
 
 def test_only_a_tenant_with_a_reader_causes_the_warning(tmp_path):
     with RedisGroup(tmp_path, size=1) as group:
-        wait_for_level(group)
         unread, read = group.new_tenant(), group.new_tenant()
         poll(group, read, revision(group, read)).raise_for_status()
         for tenant, reason in [(unread, None), (read, "CollectionsRewritten")]:
@@ -237,7 +224,6 @@ def test_only_a_tenant_with_a_reader_causes_the_warning(tmp_path):
 
 def test_long_writes_page_early_and_become_flat(tmp_path):
     with RedisGroup(tmp_path, size=1, program=["env", "KVFLEET_TEST_SLICE_ROWS=3", built("kvnode")]) as group:
-        wait_for_level(group)
         tenant = group.new_tenant()
         client, before = start_paging(group, tenant)
         client.hset("hash", "n", 0)
@@ -248,7 +234,6 @@ def test_long_writes_page_early_and_become_flat(tmp_path):
 @pytest.mark.slow
 def test_paging_and_its_end_survive_a_restart_of_all_members(tmp_path):
     with RedisGroup(tmp_path) as group:
-        wait_for_level(group)
         unread, read = group.new_tenant(), group.new_tenant()
         start_paging(group, unread)
         client, before = start_paging(group, read)

@@ -5,7 +5,6 @@ import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness.redis_group import RedisGroup
 from harness.redis_wire import Wire, kinds
 
 TEN_YEARS = 10 * 365 * 86_400
@@ -75,11 +74,6 @@ def test_a_key_that_cannot_exist_is_absent(tenant):
         assert wire("GET", key) == "$-1"
         replies = wire.pipeline("SET a 1", ["MGET", "a", key], ["HGETALL", key], ["EXPIRE", key, 9], ["DEL", "a", key], ["SET", key, 1])
         assert kinds(replies) == ["+OK", [b"1", "$-1"], [], ":0", ":1", "-ERR"]
-
-
-def test_a_long_key_waits_for_the_feature_level(tmp_path):
-    with RedisGroup(tmp_path, size=1, flags=["--max-level=7"]) as group:
-        assert kinds(Wire(group.new_tenant()).pipeline(["SET", "k" * 2048, 1], ["SET", "k" * 2049, 1])) == ["+OK", "-TRYAGAIN"]
 
 
 def test_a_transaction_or_script_changes_thousands_of_keys(tenant):

@@ -194,10 +194,3 @@ def test_scattered_part_takes_several_writes(alone):
     tenant = alone.new_tenant()
     assert post(alone, in_parts("h", "hash", *large, small), tenant.name).json()["imported"] == 1
     assert exported(alone, tenant.name)[0]["h"] == compact(dict(sorted(pair for part in [*large, small] for pair in part.items())))
-
-
-@pytest.mark.slow
-def test_parts_wait_for_the_feature_level(tmp_path):
-    with RedisGroup(tmp_path, size=1, flags=["--max-level=7"]) as group:
-        assert post(group, in_parts("a", "list", ["x"])).json()["code"] == "not-yet-supported"
-        assert post(group, [{"key": "a", "kind": "list", "value": ["x"] * 10_001}]).status_code == 413

@@ -4,7 +4,6 @@ import base64
 import random
 
 import pytest
-from harness.programs import wait_for
 from harness.redis_group import RedisGroup
 from harness.redis_wire import Wire, kinds
 
@@ -29,16 +28,10 @@ def value_limit(group, tenant):
     return group.request("GET", "usage", tenant).json()["limits"]["maxValueSize"]
 
 
-def test_default_waits_for_its_feature_level_and_an_explicit_limit_stays(tmp_path):
+def test_default_is_raised_and_an_explicit_limit_stays(tmp_path):
     tenants = [{"name": "acme"}, *({"name": f"explicit-{size}", "limits": {"maxValueSize": f"{size}Mi"}} for size in (1, 8))]
-    with RedisGroup(tmp_path, size=1, tenants=tenants, flags=["--max-level=9"]) as group:
-        assert [value_limit(group, tenant["name"]) for tenant in tenants] == [MIB, MIB, 8 * MIB]
-
-        group.members[0].kill()
-        group.flags = []
-        group.resume(*group.members)
-        wait_for("the higher default", lambda: value_limit(group, "acme") == 8 * MIB)
-        assert value_limit(group, "explicit-1") == MIB
+    with RedisGroup(tmp_path, size=1, tenants=tenants) as group:
+        assert [value_limit(group, tenant["name"]) for tenant in tenants] == [8 * MIB, MIB, 8 * MIB]
 
 
 def test_largest_string_fits_a_command_and_a_transaction(wire):

@@ -76,12 +76,6 @@ def test_cache_renames_many_keys_but_refuses_more_than_its_quota(node):
     assert wire.pipeline("DBSIZE", "GET k0") == [":10001", b"v" * 60]
 
 
-def test_write_waits_for_the_feature_level(tmp_path):
-    with RedisGroup(tmp_path, size=1, flags=["--max-level=8"]) as group:
-        group.use_longest_timeout()
-        assert "feature level 9" in set_all(Wire(group.new_tenant()), 1)
-
-
 @pytest.mark.needs_redis
 class TestTimeWindows:
     """A transaction and then a script each remove a tenth of a large collection."""

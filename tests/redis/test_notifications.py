@@ -175,13 +175,6 @@ def test_prefix_credential_gets_only_events_of_its_keys(group, tenant):
     assert kinds([Wire(issue(group, tenant, "", "write"))("SUBSCRIBE __keyevent@0__:set")]) == ["-NOPERM"]
 
 
-def test_setting_waits_for_the_feature_level(tmp_path):
-    with RedisGroup(tmp_path, size=1, flags=["--max-level=7"]) as group:
-        wire = Wire(group.new_tenant())
-        assert wire(f"CONFIG SET {SETTING} Ex").startswith("-TRYAGAIN keyspace notifications need feature level 8")
-        assert setting(wire) == ""
-
-
 @pytest.mark.slow
 class TestUnderStress:
     def test_setting_and_expiry_survive_a_failover_and_a_restart(self, tmp_path):

@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness.programs import wait_for
-from harness.redis_group import RedisGroup
 from harness.redis_wire import Wire, kinds
 
 
@@ -42,11 +41,6 @@ def test_expiry_follows_the_policy_and_has_no_minimum(group, new_tenant):
     assert [client.pexpiretime(key) for key in ("longest", "moved")] == expiries
     wait_for("the expiry", lambda: not client.exists("short"))
     assert group.request("GET", "keys/short", tenant.name).status_code == 404
-
-
-def test_expiry_waits_for_the_feature_level(tmp_path):
-    with RedisGroup(tmp_path, size=1, flags=["--max-level=6"]) as group:
-        assert kinds(Wire(group.new_tenant()).pipeline("SET a 1", "SET a 2 EX 100", "GET a")) == ["+OK", "-TRYAGAIN", b"1"]
 
 
 def test_a_cache_evicts_what_redis_has_not_read(new_tenant):

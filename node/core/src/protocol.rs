@@ -4,7 +4,6 @@ pub(crate) mod accept;
 pub(crate) mod header_value;
 pub(crate) mod item;
 pub mod json;
-pub(crate) mod legacy_client;
 pub mod problem;
 pub(crate) mod sink;
 pub(crate) mod time;

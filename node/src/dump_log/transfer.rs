@@ -249,10 +249,10 @@ mod tests {
         let access = Default::default();
         let users = vec![user];
         let weight = Weight::MAX;
-        let mut extras = kvfleet_api::access::TenantExtras::default();
-        extras.weight = weight;
-        extras.options.raised_value_size = true;
-        let put = kvfleet_node_state::state::Command::put_tenant("acme".to_owned(), config.clone(), &extras);
+        let mut request = kvfleet_api::tenant::TenantRequest::from(config.clone());
+        request.weight = weight;
+        request.options.raised_value_size = true;
+        let put = kvfleet_node_state::state::Command::put_tenant("acme".to_owned(), request);
         let put = serde_json::to_value(ReadableCommand::new(put, true)).unwrap();
         assert_eq!(put["weight"], 100);
         assert_eq!(put["options"], json!({"raisedValueSize": true}));

@@ -13,7 +13,7 @@ use kvfleet_node_core::{
         tenants::TenantSpec,
     },
 };
-use kvfleet_node_state::state::{Level, Views};
+use kvfleet_node_state::state::Views;
 use tokio::sync::watch;
 
 use super::{error::LifecycleError, open_member::OpenMember, removed, signals::Signals};
@@ -77,8 +77,7 @@ async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
         group.expect_no_settings();
     }
     group.level_settled().await;
-    let mut level = views.peek().level();
-    let mut outcome = apply_tenants(open, open.provisioning.tenants.iter().collect()).await;
+    let mut outcome = apply_tenants(open, &open.provisioning.tenants).await;
     if matches!(&open.process.config.mode, Mode::Cluster { standalone, .. } if standalone.tenants.is_some()) {
         let suspended_at = provision::suspend_undeclared(group, views, &open.provisioning.tenants).await;
         outcome.revision = outcome.revision.max(suspended_at);
@@ -91,23 +90,11 @@ async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
         .await;
     open.process.health.set_provisioned();
     print_welcome(open, &outcome.unwritten);
-    let mut applied = views.subscribe();
-    while !outcome.incomplete.is_empty() {
-        if views.peek().level() > level {
-            level = views.peek().level();
-            outcome = apply_tenants(open, outcome.incomplete).await;
-        } else if applied.changed().await.is_err() {
-            // The member is shutting down.
-            break;
-        }
-    }
     std::future::pending().await
 }
 
 #[derive(Default)]
-struct Provisioned<'a> {
-    /// The tenants with limits, grants or a weight that need a higher feature level.
-    incomplete: Vec<&'a TenantSpec>,
+struct Provisioned {
     /// The newest revision of a configuration.
     revision: u64,
     /// The tokens of a single node, which has no directory for them.
@@ -132,8 +119,8 @@ fn warn_of_unknown_issuers(spec: &TenantSpec, known: &[String]) {
     }
 }
 
-/// Configures the tenants as far as the feature level allows, and writes their tokens.
-async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) -> Provisioned<'a> {
+/// Configures the tenants, and writes their tokens.
+async fn apply_tenants(open: &OpenMember<'_>, tenants: &[TenantSpec]) -> Provisioned {
     let cluster = open.data_dir.identity().cluster;
     let shard = open.process.config.shard;
     let mut outcome = Provisioned::default();
@@ -146,47 +133,9 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
                 continue;
             }
         };
-        tracing::info!(tenant, revision = report.status.revision, "configured the tenant");
-        outcome.revision = report.status.revision.max(outcome.revision);
-
-        if report.access != spec.access {
-            let needed = if spec.access.has_passwords() {
-                Level::PASSWORDS
-            } else if spec.access.has_several_claims() {
-                Level::CLAIMS
-            } else {
-                Level::ACCESS
-            };
-            tracing::warn!(
-                tenant,
-                needed = needed.0,
-                "the tenant's grants and credentials.token wait for a higher feature level; upgrade every member, and remove \
-                 --hold-level and --max-level"
-            );
-        }
-        if report.weight != spec.weight {
-            tracing::warn!(
-                tenant,
-                needed = Level::WEIGHT.0,
-                "the tenant's weight waits for a higher feature level; upgrade every member, and remove --hold-level and --max-level"
-            );
-        }
-        if report.options.consistency != spec.options.consistency {
-            tracing::warn!(
-                tenant,
-                needed = Level::OPTIONS.0,
-                "the tenant's consistency waits for a higher feature level, and its reads stay linearizable; upgrade every member, and \
-                 remove --hold-level and --max-level"
-            );
-        }
+        tracing::info!(tenant, revision = report.revision, "configured the tenant");
+        outcome.revision = report.revision.max(outcome.revision);
         warn_of_unknown_issuers(spec, &open.member.auth.issuer_names());
-        if report.status.config != spec.config
-            || report.access != spec.access
-            || report.weight != spec.weight
-            || report.options != spec.options
-        {
-            outcome.incomplete.push(spec);
-        }
 
         let Some((key, directory)) = &open.provisioning.credentials else {
             continue;
@@ -222,7 +171,7 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
 /// Prints the banner of a single node. `credentials` are the demo tenant's own token and its admin token.
 fn print_welcome(open: &OpenMember<'_>, credentials: &[Credential]) {
     use std::io::Write;
-    let Some((own, grants)) = credentials.split_first() else { return };
+    let [own, admin, ..] = credentials else { return };
     let ports = &open.process.ports;
     let data_ca = open.data_dir.path().join("certs").join(certificates::DATA_CA);
     let welcome = Banner {
@@ -232,7 +181,7 @@ fn print_welcome(open: &OpenMember<'_>, credentials: &[Credential]) {
         metrics: ports.metrics.local,
         admin: ports.admin.local,
         token: &own.token,
-        admin_token: grants.first().map(|admin| admin.token.as_str()),
+        admin_token: &admin.token,
         tls: open.member.auth.tls_mode(),
         data_ca: &std::path::absolute(&data_ca).unwrap_or(data_ca),
         data_dir: open.data_dir.path(),

@@ -70,8 +70,7 @@ pub use rows::{
     ranges::RangeProgress,
     record::{Header, Kind, MAX_INLINE_BYTES, Omission, Record, ValueLocation},
 };
-pub use tenants::commands::{first_level_limits, without_raised_batch_limits};
-pub use tenants::{Restored, Tenant, TenantId};
+pub use tenants::{Restored, Tenant, TenantId, TenantStatus};
 pub use view::carried::RowsCursor;
 pub use view::{
     View,

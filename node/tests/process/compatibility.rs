@@ -1,5 +1,4 @@
-//! Tests response compatibility across releases: the reduced form for 0.1.0 clients, and current types parsing responses that a later
-//! release has extended.
+//! Tests that the current types parse responses that a later release has extended.
 
 use std::fmt::Debug;
 
@@ -7,7 +6,7 @@ use kvfleet_api::{
     Code, Problem,
     admin::{ChangeKind, ChangeStage, MemberReport, MemberState, Role, SettingsStatus},
     error::Outcome,
-    tenant::{Access, Eviction, TenantState, TenantStatus},
+    tenant::{Access, Eviction, TenantReport, TenantState},
     usage::Usage,
 };
 use serde::de::DeserializeOwned;
@@ -18,81 +17,24 @@ use crate::{
     http::admin_request_with,
 };
 
-type Headers = &'static [(&'static str, &'static str)];
-
-/// Headers sent by the Rust client of 0.1.0 and the data client of 0.2.0.
-const REQWEST: Headers = &[("accept", "*/*")];
-/// Headers sent by the admin client of 0.2.0, curl, and the current data client.
-const OTHERS: [Headers; 3] = [
-    &[],
-    &[("accept", "*/*"), ("user-agent", "curl/8.5.0")],
-    &[("accept", "application/json")],
-];
-
 fn highest_rate() -> Value {
     json!({"requestsPerSecond": 1_000_000, "burst": 1_000_000, "bytesPerSecond": null})
 }
 
-fn get(admin: &Admin, path: &str, headers: Headers) -> Value {
+fn get(admin: &Admin, path: &str) -> Value {
     let response = match path {
-        "usage" => admin.demo.request(admin.data, "GET", path, headers, b""),
-        _ => admin_request_with(admin.address, &admin.as_operator, "GET", path, headers, None),
+        "usage" => admin.demo.request(admin.data, "GET", path, &[], b""),
+        _ => admin_request_with(admin.address, &admin.as_operator, "GET", path, &[], None),
     };
     response.expect("a response").json()
 }
 
-fn put_demo_limit(admin: &Admin, name: &str, value: Value) {
-    let mut config = get(admin, "/admin/tenants/demo", &[])["config"].take();
-    config["limits"][name] = value;
-    assert_eq!(admin.operator("PUT", "/admin/tenants/demo", Some(config)).status, 200);
-}
-
-fn field_count(object: &Value) -> usize {
-    object.as_object().expect("an object").len()
-}
-
 #[test]
-fn missing_rate_limit_defaults_to_highest_at_every_level() {
-    for flags in [&[][..], &["--max-level=1"]] {
-        let admin = start_with(flags);
-        let put = admin.operator("PUT", "/admin/tenants/acme", Some(tenant(1, 4096)));
-        assert_eq!(put.json()["config"]["limits"]["rateLimit"], highest_rate(), "{put:?}");
-        assert_eq!(get(&admin, "usage", &[])["limits"]["rateLimit"], highest_rate(), "{flags:?}");
-    }
-}
-
-#[test]
-fn newer_fields_are_omitted_only_for_0_1_0_clients() {
+fn missing_rate_limit_defaults_to_highest() {
     let admin = start_with(&[]);
-    for (path, pointer, old, all) in [
-        ("usage", "/limits", 8, 14),
-        ("/admin/tenants", "/0/config/limits", 8, 14),
-        ("/admin/tenants/demo", "/config/limits", 8, 14),
-        ("/admin/settings", "/settings", 7, 8),
-    ] {
-        let count = |headers| field_count(get(&admin, path, headers).pointer(pointer).expect(pointer));
-        assert_eq!(count(REQWEST), old, "{path}");
-        assert_eq!(OTHERS.map(count), [all; 3], "{path}");
-    }
-    let usage = admin.demo.request(admin.data, "GET", "usage", REQWEST, b"").expect("a response");
-    assert_eq!(usage.header("vary"), Some("accept, accept-encoding, user-agent"));
-}
-
-#[test]
-fn usage_keeps_limits_that_differ_from_0_2_0_defaults() {
-    let admin = start_with(&[]);
-    put_demo_limit(&admin, "rateLimit", json!({"requestsPerSecond": 1_000, "burst": 2_000}));
-    assert_eq!(field_count(&get(&admin, "usage", REQWEST)["limits"]), 8);
-
-    put_demo_limit(&admin, "rateLimit", json!({"requestsPerSecond": 500, "burst": 2_000}));
-    put_demo_limit(&admin, "maxFeeds", json!(7));
-    let limits = get(&admin, "usage", REQWEST)["limits"].take();
-    assert_eq!(field_count(&limits), 10, "{limits}");
-    assert!(
-        limits["rateLimit"]["requestsPerSecond"] == 500 && limits["maxFeeds"] == 7,
-        "{limits}"
-    );
-    assert_eq!(field_count(&get(&admin, "/admin/tenants/demo", REQWEST)["config"]["limits"]), 8);
+    let put = admin.operator("PUT", "/admin/tenants/acme", Some(tenant(1, 4096)));
+    assert_eq!(put.json()["config"]["limits"]["rateLimit"], highest_rate(), "{put:?}");
+    assert_eq!(get(&admin, "usage")["limits"]["rateLimit"], highest_rate());
 }
 
 /// Adds an unknown field to every object.
@@ -120,11 +62,11 @@ fn assert_tolerates_fields<T: DeserializeOwned + PartialEq + Debug>(mut response
 #[test]
 fn unknown_fields_are_skipped_in_responses_and_refused_in_requests() {
     let admin = start_with(&[]);
-    assert_tolerates_fields::<Usage>(get(&admin, "usage", &[]));
-    assert_tolerates_fields::<MemberReport>(get(&admin, "/admin/members", &[]));
-    assert_tolerates_fields::<Vec<TenantStatus>>(get(&admin, "/admin/tenants", &[]));
-    assert_tolerates_fields::<SettingsStatus>(get(&admin, "/admin/settings", &[]));
-    assert_tolerates_fields::<Problem>(get(&admin, "/admin/nothing", &[]));
+    assert_tolerates_fields::<Usage>(get(&admin, "usage"));
+    assert_tolerates_fields::<MemberReport>(get(&admin, "/admin/members"));
+    assert_tolerates_fields::<Vec<TenantReport>>(get(&admin, "/admin/tenants"));
+    assert_tolerates_fields::<SettingsStatus>(get(&admin, "/admin/settings"));
+    assert_tolerates_fields::<Problem>(get(&admin, "/admin/nothing"));
 
     for (path, part, pointer) in [
         ("/admin/tenants/demo", "config", ""),
@@ -132,7 +74,7 @@ fn unknown_fields_are_skipped_in_responses_and_refused_in_requests() {
         ("/admin/tenants/demo", "config", "/limits/rateLimit"),
         ("/admin/settings", "settings", ""),
     ] {
-        let mut body = get(&admin, path, &[])[part].take();
+        let mut body = get(&admin, path)[part].take();
         body.pointer_mut(pointer).expect(pointer)["addedLater"] = json!(1);
         let refused = admin.operator("PUT", path, Some(body));
         refused.assert_refused(400, "invalid-body");
@@ -150,7 +92,7 @@ fn with_unknown_values<T: DeserializeOwned>(mut response: Value, pointers: &[&st
 #[test]
 fn unknown_enum_values_fall_back_in_responses_and_are_refused_in_requests() {
     let admin = start_with(&[]);
-    let mut report = get(&admin, "/admin/members", &[]);
+    let mut report = get(&admin, "/admin/members");
     report["change"] = json!({"kind": "Replace", "id": "7", "sinceMs": 1, "stage": "Adding"});
     let report: MemberReport = with_unknown_values(report, &["/state", "/role", "/members/0/role", "/change/kind", "/change/stage"]);
     assert_eq!(
@@ -160,13 +102,13 @@ fn unknown_enum_values_fall_back_in_responses_and_are_refused_in_requests() {
     let change = report.change.map(|change| (change.kind, change.stage));
     assert_eq!(change, Some((ChangeKind::Promote, ChangeStage::Committing)));
 
-    let mut demo = get(&admin, "/admin/tenants/demo", &[]);
-    let status: TenantStatus = with_unknown_values(demo.clone(), &["/state", "/config/limits/access", "/config/limits/eviction"]);
+    let mut demo = get(&admin, "/admin/tenants/demo");
+    let status: TenantReport = with_unknown_values(demo.clone(), &["/state", "/config/limits/access", "/config/limits/eviction"]);
     assert_eq!(
         (status.state, status.config.limits.access, status.config.limits.eviction),
         (TenantState::Released, Access::ReadWrite, Eviction::LeastRecentlyUsed)
     );
-    let usage: Usage = with_unknown_values(get(&admin, "usage", &[]), &["/limits/access", "/limits/eviction"]);
+    let usage: Usage = with_unknown_values(get(&admin, "usage"), &["/limits/access", "/limits/eviction"]);
     assert_eq!(usage.limits, status.config.limits);
 
     demo["config"]["limits"]["access"] = json!("AddedLater");
@@ -176,9 +118,9 @@ fn unknown_enum_values_fall_back_in_responses_and_are_refused_in_requests() {
 
 #[test]
 fn unknown_error_code_preserves_other_problem_fields() {
-    let admin = start_with(&["--max-level=1"]);
-    let response = admin.demo.request(admin.data, "POST", "counters/n", &[], br#"{"add":1}"#);
-    let response = response.expect("a response").json();
+    let mut problem = Problem::new(Code::NotYetSupported, "finish the upgrade", "");
+    problem.outcome = Some(Outcome::NotApplied);
+    let response = json!(problem);
     let original: Problem = parse(&response);
     assert_eq!((original.code_text(), json!(original)), ("not-yet-supported", response.clone()));
 
@@ -186,8 +128,4 @@ fn unknown_error_code_preserves_other_problem_fields() {
     assert_eq!((unknown.code, unknown.code_text()), (Code::Internal, "AddedLater"));
     assert_eq!((unknown.status, unknown.retryable, &unknown.detail), (501, true, &original.detail));
     assert_eq!(unknown.outcome, Some(Outcome::Unknown));
-
-    let sent = json!(Problem::new(Code::ValueTooLarge, "shorten it", "").with_code("metadata-too-large", "The metadata is too large"));
-    assert!(sent["code"] == "metadata-too-large" && sent["status"] == 413, "{sent}");
-    assert_eq!(sent["type"], "/api/v1/docs/errors/metadata-too-large");
 }

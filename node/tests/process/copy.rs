@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use kvfleet_api::{
-    backup::{Begin, ControlLine, ENTRY_PREFIX, End, Fingerprint, LEVEL_BACKUP, ShardTenants},
+    backup::{Begin, ControlLine, ENTRY_PREFIX, End, Fingerprint, ShardListing},
     path::admin as path,
 };
 use kvfleet_identity::{Role, TlsMaterial};
@@ -15,16 +15,7 @@ use crate::{
     admin::{self, Admin},
     harness::Cluster,
     http::{Response, admin_request, admin_request_with},
-    member::eventually,
 };
-
-fn start() -> Admin {
-    let admin = admin::start_with(&[]);
-    eventually("the feature level", || {
-        (admin.operator("POST", path::COPY_TENANTS, None).status == 200).then_some(())
-    });
-    admin
-}
 
 /// A page or an increment.
 struct Stream {
@@ -72,7 +63,7 @@ fn parse(response: &Response) -> Stream {
 
 #[test]
 fn pages_and_an_increment_give_the_records_and_their_fingerprint() {
-    let admin = start();
+    let admin = admin::start_with(&[]);
     let backup = admin.tls(Role::Backup);
     let post = |path, body: Value| admin_request(admin.address, &backup, "POST", path, Some(&body)).unwrap();
     let write = |method, key: &str, headers: &[(&str, &str)], body: &[u8]| {
@@ -91,7 +82,7 @@ fn pages_and_an_increment_give_the_records_and_their_fingerprint() {
             &large,
         )
     });
-    let listed: ShardTenants = serde_json::from_value(post(path::COPY_TENANTS, json!({})).json()).unwrap();
+    let listed: ShardListing = serde_json::from_value(post(path::COPY_TENANTS, json!({})).json()).unwrap();
     let tenant = listed.tenants[0].id;
     assert_eq!((listed.tenants[0].name.as_str(), listed.tenants[0].keys), ("demo", 5));
 
@@ -129,7 +120,7 @@ fn pages_and_an_increment_give_the_records_and_their_fingerprint() {
 
 #[test]
 fn staged_transfer_has_a_fingerprint_but_no_pages() {
-    let admin = start();
+    let admin = admin::start_with(&[]);
     let post = |path, body| admin.operator("POST", path, Some(body));
     let tenant = post(path::TRANSFERS_STAGE, json!({"id": "t1", "tenant": "demo", "bytes": 1})).json()["storageId"].clone();
     let empty = post(path::COPY_FINGERPRINT, json!({"tenant": tenant, "outliveMs": u64::MAX}));
@@ -139,7 +130,7 @@ fn staged_transfer_has_a_fingerprint_but_no_pages() {
 
 #[test]
 fn bad_copy_request_names_its_field() {
-    let admin = start();
+    let admin = admin::start_with(&[]);
     admin.demo.request(admin.data, "PUT", "keys/k", &[], b"v").unwrap();
     let written = admin.operator("POST", path::COPY_TENANTS, None).json()["view"]["revision"]
         .as_u64()
@@ -155,19 +146,6 @@ fn bad_copy_request_names_its_field() {
         (path::COPY_FINGERPRINT, json!({"tenant": 1, "outliveMs": 1}), 409, "/outliveMs"),
     ] {
         admin.operator("POST", path, Some(body)).assert_problem(status, pointer);
-    }
-}
-
-#[test]
-fn copies_need_their_feature_level() {
-    let admin = admin::start_with(&["--max-level", &(LEVEL_BACKUP - 1).to_string()]);
-    for (path, body) in [
-        (path::COPY_TENANTS, json!({})),
-        (path::COPY_FULL, json!({"tenant": 1})),
-        (path::COPY_INCREMENT, json!({"from": {"revision": 0, "timeMs": 0}})),
-        (path::COPY_FINGERPRINT, json!({"tenant": 1, "outliveMs": u64::MAX})),
-    ] {
-        admin.operator("POST", path, Some(body)).assert_refused(501, "not-yet-supported");
     }
 }
 
@@ -197,7 +175,7 @@ fn chain_of_increments_continues_on_every_member() {
 #[test]
 fn each_role_reaches_only_its_routes() {
     use Role::{Backup, Member, Operator, Transfer};
-    let admin = start();
+    let admin = admin::start_with(&[]);
     let everyone = &[Operator, Member, Backup, Transfer][..];
     let readers = &[Operator, Member][..];
     let operator = &[Operator][..];
@@ -269,7 +247,7 @@ fn each_role_reaches_only_its_routes() {
 
 #[test]
 fn operator_epoch_does_not_fence_copies() {
-    let admin = start();
+    let admin = admin::start_with(&[]);
     let send = |role, epoch| {
         admin_request_with(
             admin.address,

@@ -13,27 +13,22 @@ fn claims(token: &str) -> Value {
 }
 
 #[test]
-fn grants_wait_for_the_feature_level_and_keep_their_tokens() {
+fn grants_keep_their_tokens_across_restarts() {
     let tenants = "- {name: acme, grants: [{name: ops, admin: true}, {name: web, serviceAccount: shop/web, admin: true}]}\n\
                    - {name: closed, credentials: {token: false}}\n";
     let mut cluster = Cluster::stopped(builder(1).tenants(tenants), 1);
 
-    cluster.spawn_ready(0, &["--max-level=4"]);
-    let own = cluster.group.token("acme").unwrap();
-    cluster.wait_for_log(0, "wait for a higher feature level");
-    assert!(cluster.group.grant_token("acme", "ops").is_err() && cluster.group.token("closed").is_err());
-    cluster.terminate(0);
-
     cluster.spawn_ready(0, &[]);
     let ops = eventually("the grant's token", || cluster.group.grant_token("acme", "ops").ok());
     assert_eq!((&claims(&ops)["sub"], &claims(&ops)["grant"]), (&"acme".into(), &"ops".into()));
-    assert_eq!(cluster.group.token("acme").unwrap(), own);
+    let own = cluster.group.token("acme").unwrap();
     assert!(cluster.group.grant_token("acme", "web").is_err() && cluster.group.token("closed").is_err());
     cluster.terminate(0);
 
     std::fs::remove_dir_all(cluster.path("tokens")).unwrap();
     cluster.spawn_ready(0, &[]);
     assert_eq!(cluster.group.grant_token("acme", "ops").unwrap(), ops);
+    assert_eq!(cluster.group.token("acme").unwrap(), own);
 }
 
 #[test]
@@ -73,26 +68,16 @@ fn untrusted_signing_key_keeps_the_token_files_and_an_unknown_issuer_is_logged()
 }
 
 #[test]
-fn weight_waits_for_the_feature_level_without_delaying_grants() {
-    let tenants = "- {name: acme, weight: 4, grants: [{name: ops, admin: true}]}\n";
+fn weight_comes_from_the_file_and_from_the_admin_port() {
+    let tenants = "- {name: acme, weight: 4}\n";
     let mut cluster = Cluster::stopped(builder(1).tenants(tenants), 1);
     let admin = |cluster: &Cluster, method, body: Option<&Value>| cluster.admin(0, method, "/admin/tenants/acme", body).json();
 
-    cluster.spawn_ready(0, &["--max-level=5"]);
-    eventually("the grant's token", || cluster.group.grant_token("acme", "ops").ok());
-    cluster.wait_for_log(0, "weight waits for a higher");
+    cluster.spawn_ready(0, &[]);
     let stored = admin(&cluster, "GET", None);
-    assert_eq!(stored.get("weight"), None);
+    assert_eq!(stored["weight"], 4);
     let mut body = stored["config"].clone();
     body["weight"] = json!(9);
-    assert_eq!(
-        admin(&cluster, "PUT", Some(&body))["code"],
-        json!(kvfleet_api::Code::NotYetSupported)
-    );
-    cluster.terminate(0);
-
-    cluster.spawn_ready(0, &[]);
-    eventually("the file's weight", || (admin(&cluster, "GET", None)["weight"] == 4).then_some(()));
     assert_eq!(admin(&cluster, "PUT", Some(&body))["weight"], 9);
     assert_eq!(admin(&cluster, "PUT", Some(&stored["config"])).get("weight"), None);
 }

@@ -1,8 +1,11 @@
-//! Tests feature levels. A binary that does not support the group's level exits without modifying any data.
+//! Tests feature levels: the floor, and data of a level that the binary does not support.
 
 use std::path::Path;
 
-use kvfleet_node_state::storage::{Direction, FjallStoreManager, KeyRange, Keyspace, Store};
+use kvfleet_node_state::{
+    state::rows::{keys, meta},
+    storage::{Direction, FjallStoreManager, KeyRange, Keyspace, RowWrite, Store},
+};
 
 use crate::{
     harness::{Cluster, Port, builder},
@@ -10,13 +13,24 @@ use crate::{
     member::{Member, eventually},
 };
 
-const LEVEL_ERROR: &str = "this data is of feature level 10, this program knows up to 1: run kvnode of a version that knows level 10";
+const LEVEL_ERROR: &str = "this data is of feature level 11, this program knows up to 10: run kvnode of a version that knows level 11";
 
 /// Waits until every member reports `level`.
 fn wait_for_level(cluster: &Cluster, level: u64) {
     for index in 0..3 {
         cluster.wait_for_report(index, |report| report["level"] == level);
     }
+}
+
+/// Overwrites the level of a stopped member, as a raise by a later release does.
+fn store_level(data_dir: &Path, level: u64) {
+    let mut store = FjallStoreManager::open(&data_dir.join("sm")).expect("a store");
+    store.write(vec![RowWrite {
+        keyspace: Keyspace::Meta,
+        key: keys::LEVEL.to_vec(),
+        value: Some(meta::encode_number(level)),
+    }]);
+    store.persist().expect("a flush");
 }
 
 /// Reads all rows of a stopped member.
@@ -31,56 +45,52 @@ fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 #[test]
-fn older_binary_rejects_data_of_a_higher_level() {
+fn data_of_a_higher_level_is_rejected_and_left_unmodified() {
     let mut cluster = Cluster::stable();
     cluster.write_until_acknowledged(&[0], "before");
     wait_for_level(&cluster, 10);
     let report = cluster.report(0);
-    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 10}));
+    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 10, "highest": 10}));
     let stats = cluster.admin(0, "GET", "/admin/stats", None).json();
     assert!(stats["level"] == 10 && stats["supportedLevels"]["highest"] == 10, "{stats}");
 
     cluster.terminate(2);
+    store_level(&cluster.members[2].data, 11);
     let before = rows(&cluster.members[2].data);
     for _ in 0..2 {
-        cluster.spawn(2, &["--max-level=1"]);
+        cluster.spawn(2, &[]);
         let status = cluster.member(2).wait_for_exit().unwrap();
         assert_eq!(status.code(), Some(1), "{}", cluster.members[2].log());
         assert!(cluster.members[2].log().contains(LEVEL_ERROR), "{}", cluster.members[2].log());
         assert_eq!(rows(&cluster.members[2].data), before);
     }
     cluster.write_until_acknowledged(&[0], "meanwhile");
+    store_level(&cluster.members[2].data, 10);
     cluster.spawn_ready(2, &[]);
     for key in ["before", "meanwhile"] {
         assert_eq!(cluster.value(2, key), key);
     }
 }
 
-/// A binary can be rolled back until the level is raised, which is the purpose of holding it.
 #[test]
-fn held_level_allows_rollback_to_older_binary() {
-    let mut cluster = Cluster::start_with(builder(3).stable_leader().env("KVNODE_HOLD_LEVEL", "true"));
-    eventually("a leader that reports what holds the level", || {
-        let report = cluster.report(cluster.leader());
-        let held_by = report["levelHeldBy"].as_array()?;
-        held_by.iter().any(|by| by == "a was started with --hold-level").then_some(())
-    });
-    wait_for_level(&cluster, 1);
-    cluster.terminate(2);
-    cluster.spawn_ready(2, &["--max-level=1"]);
-    cluster.write_until_acknowledged(&[2], "put-back");
-    let report = cluster.report(2);
-    assert!(report["level"] == 1 && report["supportedLevels"]["highest"] == 1, "{report}");
+fn new_cluster_starts_at_the_floor_despite_a_hold() {
+    let cluster = Cluster::start_with(builder(3).stable_leader().env("KVNODE_HOLD_LEVEL", "true"));
+    for index in 0..3 {
+        assert_eq!(cluster.report(index)["level"], 10);
+        let port = cluster.address(index, Port::Data);
+        assert_eq!(cluster.acme.send(port, "POST", "counters/n", br#"{"add":1}"#).status, 200);
+    }
 }
 
 #[test]
 fn unsupported_max_level_is_rejected() {
     let logs = tempfile::tempdir().expect("a directory");
-    for level in ["0", "11"] {
+    for level in ["9", "11"] {
         let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--max-level", level]);
         assert_eq!(member.wait().code(), Some(2));
         let stderr = member.stderr();
-        assert!(stderr.contains("must be a feature level between 1 and 10"), "{stderr}");
+        assert!(stderr.contains("must be a feature level between 10 and 10"), "{stderr}");
+        assert!(stderr.contains("remove the flag"), "{stderr}");
     }
 }
 

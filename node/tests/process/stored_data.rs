@@ -10,7 +10,7 @@ use std::{
 
 use kvfleet_api::{
     admin::SettingsStatus,
-    tenant::{Access, RateLimit, TenantState, TenantStatus},
+    tenant::{Access, RateLimit, TenantReport, TenantState},
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -67,7 +67,7 @@ impl StoredData {
     }
 
     fn assert_tenant(&self, json: &Value) {
-        let mut expected: TenantStatus = serde_json::from_value(json.clone()).unwrap();
+        let mut expected: TenantReport = serde_json::from_value(json.clone()).unwrap();
         if json["config"]["limits"].get("rateLimit").is_none() {
             expected.config.limits.rate_limit = RateLimit::HIGHEST;
         }
@@ -77,7 +77,7 @@ impl StoredData {
         let records = self.expected["records"][&name].as_array().unwrap();
         let live: Vec<&Value> = records.iter().filter(|record| !has_expired(&record["envelope"])).collect();
         let tenant = eventually(&format!("the sweep of {name}"), || {
-            let tenant: TenantStatus = serde_json::from_value(self.admin("GET", &path, None)).unwrap();
+            let tenant: TenantReport = serde_json::from_value(self.admin("GET", &path, None)).unwrap();
             (tenant.usage.storage <= expected.usage.storage).then_some(tenant)
         });
         if live.len() < records.len() {

@@ -265,11 +265,3 @@ fn invalid_requests_are_refused_and_load_nothing() {
     assert_ok(&transfers.commit("demo", storage_id, &existing(&status, false)));
     assert_eq!(admin.operator("GET", "/admin/tenants/demo", None).json()["usage"]["keys"], 0);
 }
-
-#[test]
-fn every_request_needs_the_feature_level() {
-    let admin = start_with(&["--max-level", "5"]);
-    for path in ["list", "stage", "load?storageId=2", "commit", "drop"] {
-        Transfers::of(&admin).send(path, b"").assert_refused(501, "not-yet-supported");
-    }
-}

@@ -54,9 +54,8 @@ def restart(shard, *members):
         shard.start(member)
 
 
-@pytest.mark.parametrize("level", [8, 9])
-def test_write_to_a_torn_collection_destroys_nothing(tmp_path, level):
-    with Shards(tmp_path, count=1, flags=[*FLAGS, f"--max-level={level}"]) as shards:
+def test_write_to_a_torn_collection_destroys_nothing(tmp_path):
+    with Shards(tmp_path, count=1, flags=FLAGS) as shards:
         shard, tenant = shards[0], shards.new_tenant()
         tear_collections(shard, tenant)
         client = tenant.client()
@@ -88,8 +87,9 @@ def test_shard_that_0_5_0_has_quarantined_returns(tmp_path):
         restart(shard, *shard.members)
         assert [metric(shard, member, "quarantined") for member in shard.members] == [1, 1, 1]
 
-        # Two upgraded members serve. The third holds the feature level, and so the correction.
+        # All members stop for the upgrade. Two of them serve, but the correction needs the scrub of the third.
         *upgraded, last = shard.members
+        last.kill(signal.SIGTERM)
         shard.program = [built("kvnode")]
         restart(shard, *upgraded)
         for member in upgraded:
@@ -99,7 +99,7 @@ def test_shard_that_0_5_0_has_quarantined_returns(tmp_path):
             assert metric(shard, member, "digest_mismatch") == 1
         other.put(during="the alert")
 
-        restart(shard, last)
+        shard.start(last)
         shard.wait_until_serving()
         for member in shard.members:
             member.wait_for("the correction", lambda member=member: metric(shard, member, "digest_corrected_timestamp_seconds"))

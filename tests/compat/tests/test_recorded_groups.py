@@ -1,10 +1,12 @@
-"""The killed groups of three that each release has left (tests/compat/make-groups) open whole, take writes, and reach the newest level."""
+"""The killed groups of three that each release has left (tests/compat/make-groups) open whole, reach the floor and take writes."""
 
 import pytest
 from compat.recording import as_recorded, releases_since
 from compat.three_members import ThreeMembers
 from harness.programs import RELEASES, built, wait_for
 from harness.shards import checked
+
+FLOOR = 10
 
 
 @pytest.fixture
@@ -23,7 +25,7 @@ def group(recorded, name, tmp_path):
 
 
 def start(group, members):
-    """Does not wait for readiness, which an absent member delays while it holds the level."""
+    """Does not wait for the whole group, of which a member may be absent."""
     for member in members:
         group.start(member)
 
@@ -65,8 +67,9 @@ def test_two_members_serve_until_the_former_leader_returns(group, recorded):
     (absent,) = (member for member in group.members if member.name == recorded["leader"])
     start(group, [member for member in group.members if member is not absent])
     assert_whole_and_writable(group, recorded)
-    # The absent member may still run the release. Data of 0.1.0 is migrated to level 1.
-    assert group.levels() == [recorded["level"] or 1] * 2
+    group.wait_for_level(FLOOR)
+    for member in group.running_members():
+        member.wait_for("readiness", lambda member=member: group.serves(member))
 
     group.start(absent)
     assert_members_agree_at_the_newest_level(group)
@@ -74,12 +77,28 @@ def test_two_members_serve_until_the_former_leader_returns(group, recorded):
 
 @pytest.mark.parametrize("name", ["held"])
 @pytest.mark.parametrize("release", releases_since("0.2.0"))
-def test_stored_hold_keeps_the_level_until_it_is_released(group, recorded):
-    group.resume(*group.members)
+def test_stored_hold_does_not_keep_the_level_below_the_floor(group, recorded):
+    start(group, group.members)
     assert_whole_and_writable(group, recorded)
-    reasons = wait_for("the hold", lambda: checked(group.admin("GET", "members", group.leader())).get("levelHeldBy"))
-    assert reasons == ["the settings hold it (holdLevel)"]
-    assert group.levels() == [recorded["level"]] * 3
+    group.wait_for_level(FLOOR)
+    assert group.report("settings")["settings"]["holdLevel"] is True
 
     group.set_settings(generation=2, holdLevel=False)
     assert_members_agree_at_the_newest_level(group)
+
+
+@pytest.mark.parametrize("name", ["held"])
+@pytest.mark.parametrize("release", ["0.7.0"])
+def test_member_below_the_floor_is_not_ready_and_names_the_way(group, recorded):
+    first, *others = group.members
+    group.start(first)
+    group.wait_for_level(recorded["level"])
+    response = group.readiness(first)
+    assert response.status_code == 503
+    reason = response.json()["detail"]
+    assert f"the member is at feature level {recorded['level']}, and serves only from level {FLOOR}" in reason
+    assert "run release 0.7.0 on every member" in reason
+    first.wait_for("the warning", lambda: reason in first.log.read_text())
+
+    start(group, others)
+    assert_whole_and_writable(group, recorded)

@@ -8,8 +8,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use kvfleet_api::moves::MoveRequest;
 pub use kvfleet_api::moves::MoveStep;
-use kvfleet_api::moves::{LEVEL_MOVES, MoveRequest};
 use kvfleet_client::admin::AdminClient;
 
 use crate::{
@@ -57,11 +57,6 @@ impl Shards {
         let admin = cluster.group.admin()?;
         for member in &mut cluster.members {
             member.wait_ready()?;
-            wait::until(TIMEOUT, async || {
-                let level = admin.members(member.address(Port::Admin)).await?.level;
-                (level >= Some(LEVEL_MOVES)).then_some(()).context("the feature level is too low")
-            })
-            .await?;
         }
         Ok(Shards {
             cluster,

@@ -23,8 +23,8 @@ use axum::{
 use kvfleet_api::{
     Code,
     backup::{
-        Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, MARGIN_PARAMETER, SealedFingerprint, ShardListing, ShardTenants,
-        TenantDetails, TenantSummary,
+        Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, MARGIN_PARAMETER, SealedFingerprint, ShardListing, TenantDetails,
+        TenantSummary,
     },
     moves::Origin,
     tenant::TenantState,
@@ -44,8 +44,8 @@ use super::{
 };
 use crate::{
     protocol::{json, problem::Failure},
-    raft::{ProposeError, ReadPoint},
-    state::{Level, Refusal, TenantId, View},
+    raft::ReadPoint,
+    state::{Refusal, TenantId, View},
 };
 
 /// Maximum time for which entries are read from one view. A view keeps old rows on disk.
@@ -97,14 +97,14 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
         }
     });
 
-    let served = ShardTenants {
+    Ok(Json(ShardListing {
         shard: member.identity.shard,
         view: view.position(),
         read_at_ms: now_ms,
         tenants: tenants.collect(),
-    };
-    let moves = (view.level() >= Level::MOVES).then_some(moves);
-    Ok(Json(ShardListing::new(served, moves, details)))
+        moves,
+        details,
+    }))
 }
 
 pub(super) async fn full(State(member): State<AdminContext>, body: Bytes) -> Result<Response, Failure> {
@@ -229,11 +229,6 @@ async fn read_point(member: &AdminContext) -> Result<ReadPoint, Failure> {
         let later = member.views.wait_until(is_whole, deadline).await;
         point.view = later.ok_or_else(|| crate::app::refused(Refusal::TenantLocked))?;
         point.now_ms = point.now_ms.max(point.view.clock_ms());
-    }
-    let needs = Level::BACKUP;
-    let level = point.view.level();
-    if level < needs {
-        return Err(ProposeError::NotYetSupported { needs, level }.into());
     }
     Ok(point)
 }

@@ -54,7 +54,7 @@ pub(super) async fn initialize(State(member): State<AdminContext>, body: Bytes) 
 
 /// Transfers leadership to an up-to-date voter, and responds once the new leader is known. Does nothing on a follower.
 ///
-/// `?to=ID,ID` limits the candidates. It is a query parameter because earlier releases ignore those.
+/// `?to=ID,ID` limits the candidates.
 pub(super) async fn transfer(State(member): State<AdminContext>, RawQuery(query): RawQuery) -> Result<StatusCode, Failure> {
     let targets = query
         .as_deref()

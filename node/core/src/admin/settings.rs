@@ -1,29 +1,28 @@
 //! `GET` and `PUT /admin/settings`: the replicated settings, which take effect without a restart.
 
-use axum::{body::Bytes, extract::State, http::HeaderMap, response::Response as HttpResponse};
-use kvfleet_api::{Code, admin::Settings, v0_1};
+use axum::{Json, body::Bytes, extract::State};
+use kvfleet_api::{
+    Code,
+    admin::{Settings, SettingsStatus},
+};
 
 use super::{context::AdminContext, failure};
 use crate::{
     config::LogLevel,
-    protocol::{json, legacy_client, problem::Failure},
+    protocol::{json, problem::Failure},
     state::{Command, Response},
 };
 
-pub(super) async fn read(State(member): State<AdminContext>, headers: HeaderMap) -> Result<HttpResponse, Failure> {
+pub(super) async fn read(State(member): State<AdminContext>) -> Result<Json<SettingsStatus>, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
-    Ok(legacy_client::json(
-        &headers,
-        &point.view.settings_status(),
-        v0_1::settings_response,
-    ))
+    Ok(Json(point.view.settings_status()))
 }
 
-pub(super) async fn put(State(member): State<AdminContext>, headers: HeaderMap, body: Bytes) -> Result<HttpResponse, Failure> {
+pub(super) async fn put(State(member): State<AdminContext>, body: Bytes) -> Result<Json<SettingsStatus>, Failure> {
     let settings: Settings = json::parse(&json::to_utf8(body)?)?;
     validate(&settings)?;
     match member.group.propose(Command::PutSettings(settings), member.deadline()).await? {
-        Response::Settings(status) => Ok(legacy_client::json(&headers, &*status, v0_1::settings_response)),
+        Response::Settings(status) => Ok(Json(*status)),
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
         other => Err(failure::internal(format!("unexpected response to a settings update: {other:?}"))),
     }

@@ -2,16 +2,16 @@
 //! applies.
 
 use axum::{
+    Json,
     body::Bytes,
     extract::{Path, RawQuery, State},
-    http::{HeaderMap, StatusCode},
+    http::StatusCode,
     response::{IntoResponse, Response as HttpResponse},
 };
 use kvfleet_api::{
     Code,
-    access::{TenantAccess, TenantExtras, TenantReport},
-    tenant::{DeleteMode, RateLimit, TenantConfig, TenantOptions, Weight, bounds},
-    v0_1,
+    access::TenantAccess,
+    tenant::{DeleteMode, RateLimit, TenantConfig, TenantOptions, TenantReport, TenantRequest, Weight, bounds},
 };
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -19,40 +19,29 @@ use serde_json::{Map, Value};
 use super::{context::AdminContext, failure};
 use crate::{
     config::is_dns_label,
-    protocol::{json, legacy_client, problem::Failure},
+    protocol::{json, problem::Failure},
     state::{Command, Response},
 };
 
 /// Lists all tenants, including released ones, sorted by name.
-pub(super) async fn list(State(member): State<AdminContext>, headers: HeaderMap) -> Result<HttpResponse, Failure> {
+pub(super) async fn list(State(member): State<AdminContext>) -> Result<Json<Vec<TenantReport>>, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
-    Ok(legacy_client::json(&headers, &point.view.tenant_reports(), |all| {
-        all.iter().map(|report| v0_1::tenant_response(&report.status)).collect()
-    }))
+    Ok(Json(point.view.tenant_reports()))
 }
 
-pub(super) async fn read(
-    State(member): State<AdminContext>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-) -> Result<HttpResponse, Failure> {
+pub(super) async fn read(State(member): State<AdminContext>, Path(name): Path<String>) -> Result<HttpResponse, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
     match point.view.tenant_report(&name) {
-        Some(report) => Ok(respond(&headers, &report)),
+        Some(report) => Ok(Json(report).into_response()),
         None => Err(Failure::new(Code::RouteNotFound, format!("there is no tenant `{name}`"))),
     }
 }
 
-pub(super) async fn put(
-    State(member): State<AdminContext>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    body: Bytes,
-) -> Result<HttpResponse, Failure> {
-    let (config, extras) = parse_body(&json::to_utf8(body)?)?;
-    validate(&name, &config)?;
-    let command = Command::put_tenant(name, config, &extras);
-    respond_to_change(&headers, propose_change(&member, command).await?)
+pub(super) async fn put(State(member): State<AdminContext>, Path(name): Path<String>, body: Bytes) -> Result<HttpResponse, Failure> {
+    let request = parse_body(&json::to_utf8(body)?)?;
+    validate(&name, &request.config)?;
+    let command = Command::put_tenant(name, request);
+    respond_to_change(propose_change(&member, command).await?)
 }
 
 /// Proposes a change of a tenant. Any change may end a credential, so it also waits for the members that serve local reads.
@@ -60,7 +49,7 @@ async fn propose_change(member: &AdminContext, command: Command) -> Result<Respo
     let deadline = member.deadline();
     let response = member.group.propose(command, deadline).await?;
     let revision = match (response.tenant_report(), &response) {
-        (Some(report), _) => report.status.revision,
+        (Some(report), _) => report.revision,
         // This response has no revision.
         (None, Response::TenantDeleted { existed: true }) => {
             let barrier = member.group.read_barrier(deadline).await;
@@ -73,7 +62,7 @@ async fn propose_change(member: &AdminContext, command: Command) -> Result<Respo
 }
 
 /// Parses the fields of a `TenantConfig`, and the optional fields `access`, `weight` and `options` next to them.
-fn parse_body(body: &[u8]) -> Result<(TenantConfig, TenantExtras), Failure> {
+fn parse_body(body: &[u8]) -> Result<TenantRequest, Failure> {
     #[derive(Deserialize)]
     struct OptionalFields {
         access: Option<TenantAccess>,
@@ -89,17 +78,17 @@ fn parse_body(body: &[u8]) -> Result<(TenantConfig, TenantExtras), Failure> {
         (None, None, None) => json::parse(body)?,
         _ => json::parse(Value::Object(fields).to_string().as_bytes())?,
     };
-    let extras = TenantExtras::new(access, weight.unwrap_or_default(), options.unwrap_or_default());
-    Ok((config, extras))
+    Ok(TenantRequest {
+        config,
+        access,
+        weight: weight.unwrap_or_default(),
+        options: options.unwrap_or_default(),
+    })
 }
 
-fn respond(headers: &HeaderMap, report: &TenantReport) -> HttpResponse {
-    legacy_client::json(headers, report, |report| v0_1::tenant_response(&report.status))
-}
-
-fn respond_to_change(headers: &HeaderMap, response: Response) -> Result<HttpResponse, Failure> {
+fn respond_to_change(response: Response) -> Result<HttpResponse, Failure> {
     match (response.tenant_report(), response) {
-        (Some(report), _) => Ok(respond(headers, &report)),
+        (Some(report), _) => Ok(Json(report).into_response()),
         (None, Response::Refused(refusal)) => Err(failure::refusal(&refusal)),
         (None, other) => Err(failure::internal(format!("unexpected response to a change of a tenant: {other:?}"))),
     }
@@ -110,7 +99,6 @@ pub(super) async fn delete(
     State(member): State<AdminContext>,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-    headers: HeaderMap,
 ) -> Result<HttpResponse, Failure> {
     let (mode, uid) = parse_delete_query(query.as_deref().unwrap_or_default())?;
     let command = match mode {
@@ -121,7 +109,7 @@ pub(super) async fn delete(
         Response::TenantDeleted { existed } => {
             Ok((StatusCode::NO_CONTENT, [(kvfleet_api::header::EXISTED, existed.to_string())]).into_response())
         }
-        other => respond_to_change(&headers, other),
+        other => respond_to_change(other),
     }
 }
 
@@ -260,7 +248,7 @@ mod tests {
             "uid": "u", "owner": "apps/acme", "generation": 1, "clusterGeneration": 1, "credentialGeneration": 1,
             "limits": kvfleet_api::tenant::TenantLimits::default(),
         });
-        let weight_of = |body: &Value| parse_body(body.to_string().as_bytes()).map(|(_, extras)| extras.weight.get());
+        let weight_of = |body: &Value| parse_body(body.to_string().as_bytes()).map(|request| request.weight.get());
         let with_weight = |weight: &str| {
             let mut body = config.clone();
             body["weight"] = weight.parse().expect(weight);

@@ -20,13 +20,13 @@ use axum::{
     routing::post,
 };
 use kvfleet_api::{backup::Transfer, path::admin as path};
-use propose::{propose, require_level};
+use propose::propose;
 
 use super::{context::AdminContext, failure};
 use crate::{
     protocol::{json, problem::Failure},
     runtime,
-    state::{Level, transfers::TransferCommand},
+    state::transfers::TransferCommand,
 };
 
 /// Maximum size of a commit's body, which may have 500 users with 16 rules each.
@@ -36,10 +36,7 @@ const MAX_ROWS_BYTES: usize = 4 << 20;
 
 pub(super) fn routes() -> Router<AdminContext> {
     let loader = Arc::new(load::Loader::default());
-    let load = move |State(member): State<AdminContext>, request: Request| async move {
-        require_level(&member, Level::BACKUP).await?;
-        loader.load(&member, request).await.map(Json)
-    };
+    let load = move |State(member): State<AdminContext>, request: Request| async move { loader.load(&member, request).await.map(Json) };
     Router::new()
         .route(path::TRANSFERS_LIST, post(history::list))
         .route(path::TRANSFERS_NOTE, post(history::note))
@@ -55,13 +52,11 @@ pub(super) fn routes() -> Router<AdminContext> {
 }
 
 async fn stage(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Transfer>, Failure> {
-    require_level(&member, Level::BACKUP).await?;
     let command = requests::stage(&json::to_utf8(body)?)?;
     single(propose(&member, command).await?)
 }
 
 async fn commit(State(member): State<AdminContext>, RawQuery(query): RawQuery, body: Bytes) -> Result<Json<Transfer>, Failure> {
-    require_level(&member, Level::BACKUP).await?;
     let parsed = runtime::blocking(move || requests::commit(&json::to_utf8(body)?)).await;
     let mut command = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))??;
     if let (TransferCommand::Commit(commit), Some(query)) = (&mut command, query) {
@@ -71,7 +66,6 @@ async fn commit(State(member): State<AdminContext>, RawQuery(query): RawQuery, b
 }
 
 async fn drop_staged(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Vec<Transfer>>, Failure> {
-    require_level(&member, Level::BACKUP).await?;
     let selector = requests::selector(&json::to_utf8(body)?)?;
     let id = selector.id;
     let tenant = selector.tenant;

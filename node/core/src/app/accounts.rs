@@ -25,9 +25,8 @@ use super::{
 use crate::{
     limits::accounts::Bucket,
     protocol::problem::Failure,
-    raft::ProposeError,
     state::{
-        Command, Level, Refusal, Response, TenantId, View,
+        Command, Refusal, Response, TenantId, View,
         access::Permissions,
         accounts::{AccountChange, AccountCommand, AccountOutcome, AccountRefusal, Actor, AuditEntry, Proof},
     },
@@ -85,7 +84,7 @@ impl App {
     /// Authorises an account request, and counts it against its own rate limit.
     ///
     /// # Errors
-    /// Those of [`App::admit`]; `not-yet-supported` below the feature level.
+    /// Those of [`App::admit`].
     pub async fn admit_account(
         &self,
         principal: &Principal,
@@ -93,7 +92,6 @@ impl App {
         kind: AccountVerb<'_>,
         options: AccountOptions,
     ) -> Result<AccountCall, Failure> {
-        self.check_access_level()?;
         let verb = match kind {
             AccountVerb::UpdateUser(name) if principal.session().is_some_and(|(user, _)| user == name) => Verb::Whoami,
             AccountVerb::Manage | AccountVerb::Revoke | AccountVerb::UpdateUser(_) => Verb::Manage,
@@ -116,16 +114,6 @@ impl App {
     pub async fn audit(&self, call: &AccountCall, before: Option<u64>, limit: usize) -> Result<Vec<AuditEntry>, Failure> {
         self.read_accounts(call, move |view, tenant, _| view.audit(tenant, before, limit))
             .await
-    }
-
-    fn check_access_level(&self) -> Result<(), Failure> {
-        let level = self.views.peek().level();
-        let needs = Level::ACCESS;
-        if level < needs {
-            Err(ProposeError::NotYetSupported { needs, level }.into())
-        } else {
-            Ok(())
-        }
     }
 
     fn count_account_request(&self, bucket: Bucket) -> Result<(), Failure> {

@@ -27,7 +27,7 @@ use crate::{
     limits::rate::RateScope,
     protocol::problem::Failure,
     raft::ForwardCost,
-    state::{EntryId, Level, Refusal, Tenant, View, access::Permissions},
+    state::{EntryId, Refusal, Tenant, View, access::Permissions},
 };
 
 /// Path segment that stands for the token's own tenant.
@@ -41,8 +41,6 @@ pub struct Admission {
     /// The row that admitted an issued token.
     row: Option<Arc<CachedRow>>,
     estimate: CostEstimate,
-    /// Whether the feature level guarantees that all members enforce rate limits.
-    is_rate_limited: bool,
     /// The last entry of the view that admitted the request.
     applied: Option<EntryId>,
     /// The revision of that view.
@@ -252,9 +250,6 @@ impl App {
     /// Counts a request against the rate limit before any work is done for it. Requires an admission, so that a revoked token cannot use up
     /// its tenant's rate.
     pub(super) fn count_request(&self, admission: &Admission, scope: RateScope) -> Result<(), Failure> {
-        if !admission.is_rate_limited {
-            return Ok(());
-        }
         let tenant = &admission.tenant;
         let result = self.group.rates().try_acquire(tenant.id, &tenant.config.limits.rate_limit, scope);
         result.map_err(failure::rate_limited)
@@ -329,7 +324,6 @@ fn admit(view: &View, principal: &Principal, row: Option<Arc<CachedRow>>, action
             tenant,
             row,
             estimate: action.estimate(),
-            is_rate_limited: view.level() >= Level::FULL_API,
             applied: view.applied(),
             revision: view.revision(),
         }),

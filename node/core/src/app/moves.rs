@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::{failure, memory::try_wait_slot, service::App};
 use crate::{
     protocol::problem::Failure,
-    state::{Level, Refusal, Tenant, TenantId, View},
+    state::{Refusal, Tenant, TenantId, View},
 };
 
 /// Interval at which a held request checks its tenant. A subscription to the views would wake it for every write of the shard.
@@ -79,14 +79,14 @@ impl App {
         Ok(tenant.presence(&view, shard))
     }
 
-    /// Returns the number of shards, if `access.json` states it and the feature level allows moves.
-    pub fn shards_with_moves(&self) -> Option<u32> {
+    /// Returns the number of shards, if `access.json` states it.
+    pub fn shard_count(&self) -> Option<u32> {
         let access = self.access.as_ref().filter(|access| access.has_settings())?;
-        (self.views.peek().level() >= Level::MOVES).then(|| access.shards())
+        Some(access.shards())
     }
 
     pub(super) fn may_move_tenants(&self) -> bool {
-        self.shards_with_moves().is_some_and(|shards| shards > 1)
+        self.shard_count().is_some_and(|shards| shards > 1)
     }
 
     /// Fails if the tenant with this permanent id has left in `view`, or may have.

@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::{
     record::Consistency,
-    usage::{Gauge, RetainedBytes, Usage, UsageReport},
+    usage::{Gauge, RetainedBytes, Usage},
 };
 use tokio::time::Instant;
 
@@ -408,7 +408,7 @@ impl App {
         tenant: &str,
         options: ReadOptions,
         deadline: Instant,
-    ) -> Result<(UsageReport, ReadInfo), Failure> {
+    ) -> Result<(Usage, ReadInfo), Failure> {
         let action = Action::new(tenant, Verb::Usage, Keys::None, 0);
         let (admission, point) = self.read_point(principal, &action, options, deadline).await?;
         let tenant = admission.tenant();
@@ -424,8 +424,9 @@ impl App {
             history: RetainedBytes { used: self.feeds.used(id) },
             tombstones: RetainedBytes { used: tombstones },
             limits,
+            consistency: tenant.options.consistency,
         };
-        Ok((UsageReport::new(usage, tenant.options.consistency), info))
+        Ok((usage, info))
     }
 
     /// Builds a large response on a blocking thread. Uses a scan slot, because it takes about as long as a scan. Fails with

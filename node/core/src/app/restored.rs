@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use super::{failure, principal::Principal, service::App};
 use crate::{
     protocol::problem::Failure,
-    state::{Level, Refusal, Tenant, TenantId, View},
+    state::{Refusal, Tenant, TenantId, View},
 };
 
 /// Maximum distance between the applied revision and one that a reader may wait for. Beyond it, either this member is catching up and
@@ -22,11 +22,9 @@ impl App {
     /// is confirmed behind a read barrier.
     pub(super) async fn is_too_far_ahead(&self, revision: u64, deadline: Instant) -> bool {
         let is_far = |view: &View| revision > view.revision().saturating_add(MAX_REVISION_GAP);
-        let view = self.views.latest();
-        if !is_far(&view) || view.level() < Level::BACKUP {
-            return is_far(&view);
+        if !is_far(&self.views.peek()) {
+            return false;
         }
-        drop(view);
         !self.group.read_barrier(deadline).await.is_ok_and(|point| !is_far(&point.view))
     }
 

@@ -78,10 +78,10 @@ impl App {
         Ok(WriteOutcome::Applied { succeeded: true, results })
     }
 
-    /// A stored response, conditions and the feature level concern the write as a whole.
+    /// A stored response and conditions concern the write as a whole.
     fn is_divisible(&self, write: &Write) -> bool {
         let is_plain = write.request.is_none() && write.checks.is_empty() && write.otherwise.is_none();
-        is_plain && write.level() <= self.views.peek().level() && write.operations.iter().all(has_bounded_cost)
+        is_plain && write.operations.iter().all(has_bounded_cost)
     }
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 use kvfleet_api::{
     admin::{MemberAddress, Settings},
-    tenant::{TenantConfig, TenantLimits, TenantStatus},
+    tenant::{TenantConfig, TenantLimits},
     token::Claims,
 };
 use tokio::time::Instant;
@@ -28,7 +28,7 @@ use crate::{
     log::{Disk, RealDisk, Wal, WalOptions},
     peer::{Transport, TransportSettings},
     raft::{Group, GroupSettings},
-    state::{Change, Command, LevelSupport, Machine, Response, TenantId},
+    state::{Change, Command, LevelSupport, Machine, Response, TenantId, TenantStatus},
     storage::FjallStoreManager,
 };
 
@@ -95,8 +95,7 @@ impl TestMember {
             voter: true,
         };
         group.initialize(vec![address]).await.unwrap();
-        // Wait like a readiness probe: local reads fail until the member knows the age of its state.
-        eventually("the member is ready", || group.local_read().is_ok()).await;
+        eventually("the member is ready", || group.is_ready()).await;
         let signer = Signer::new("k");
         let keys = directory.path().join("jwks.json");
         write_keys(&keys, &[&signer]);

@@ -163,10 +163,11 @@ settings! {
     drain_delay: "drain-delay", "KVNODE_DRAIN_DELAY", "drainDelay", "DURATION", Some("5s"), Some("0s"),
         "Time to keep accepting requests after SIGTERM, so that load balancers can remove this member. At most 30s";
     max_level: "max-level", "KVNODE_MAX_LEVEL", "maxLevel", "LEVEL", None, None,
-        "Highest feature level to support, to test a rollback by acting like an older release. Defaults to the newest level";
+        "Highest feature level to support, to test a rollback by acting like the previous release. At least 10. Defaults to the newest \
+         level";
     hold_level: "hold-level", "KVNODE_HOLD_LEVEL", "holdLevel", "BOOL", Some("false"), Some("false"),
-        "Without Kubernetes: prevent the group's feature level from rising while any voter has this set, so that a rollback stays \
-         possible";
+        "Without Kubernetes: prevent the group's feature level from rising above 10 while any voter has this set, so that a rollback \
+         stays possible";
     log_level: "log-level", "KVNODE_LOG_LEVEL", "logLevel", "LEVEL", Some("info"), Some("warn"),
         "Log level: trace, debug, info, warn or error. The cluster's settings override it";
     log_format: "log-format", "KVNODE_LOG_FORMAT", "logFormat", "FORMAT", Some("json"), Some("text"),

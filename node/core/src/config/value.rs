@@ -77,13 +77,14 @@ pub(super) fn collector_url(text: &str) -> Result<String, String> {
 
 /// Parses a feature level that this binary supports.
 pub(super) fn level(text: &str) -> Result<Level, String> {
-    let supported = Level::FIRST..=Level::NEWEST;
+    let supported = Level::FLOOR..=Level::NEWEST;
     let level = text.parse().map(Level).ok().filter(|level| supported.contains(level));
     level.ok_or_else(|| {
         format!(
-            "must be a feature level between {} and {}, which this release supports",
-            Level::FIRST,
-            Level::NEWEST
+            "must be a feature level between {} and {}, which this release supports; remove the flag, or run release {} for a lower level",
+            Level::FLOOR,
+            Level::NEWEST,
+            Level::FLOOR_RELEASE
         )
     })
 }
@@ -117,9 +118,16 @@ mod tests {
 
     #[test]
     fn levels() {
-        assert_eq!(level("1"), Ok(Level::FIRST));
+        assert_eq!(level(&Level::FLOOR.to_string()), Ok(Level::FLOOR));
         assert_eq!(level(&Level::NEWEST.to_string()), Ok(Level::NEWEST));
-        for text in ["", "0", "-1", "one", &Level::NEWEST.next().to_string()] {
+        for text in [
+            "",
+            "0",
+            "-1",
+            "one",
+            &(Level::FLOOR.0 - 1).to_string(),
+            &Level::NEWEST.next().to_string(),
+        ] {
             assert!(level(text).is_err(), "{text}");
         }
     }

@@ -8,12 +8,12 @@ use std::{pin::pin, sync::Arc, time::Instant};
 use axum::{
     body::Body,
     extract::Request,
-    http::{Method, StatusCode, header},
+    http::{Method, StatusCode, Version, header, request::Parts},
     response::Response,
 };
 use futures::{FutureExt, future::BoxFuture};
 use hyper::body::Body as _;
-use kvfleet_api::{Code, error::ExtendedCode};
+use kvfleet_api::{Code, path};
 
 use super::{
     connection::{Connection, PerConnection},
@@ -69,7 +69,7 @@ impl DataPort {
         let mut ctx = RequestContext::new(self, request);
         ctx.client_address = connection.client_address(&ctx.head.extensions);
         let mut scheduled = Scheduled::default();
-        let mut outcome = match check_head(&ctx).and(route) {
+        let mut outcome = match check_head(&ctx).and(restrict_http_10(&mut ctx.head, label)).and(route) {
             Ok(route) => {
                 if !route.is_public() && !ctx.authenticate(&route.tenant, &connection.last_token) {
                     Box::pin(ctx.identify(&route.tenant)).await;
@@ -106,7 +106,6 @@ impl DataPort {
 
         // Build the response: compress a success, or render a failure. The rate limit counts the size before compression.
         let mut sent_bytes = outcome.as_ref().map_or(0, |response| response.body().size_hint().lower());
-        let mut extended = None;
         let (mut response, code) = match outcome {
             Ok(response) if ctx.headers().contains_key(header::ACCEPT_ENCODING) => {
                 (scheduled.run(pin!(compress(&ctx, response))).await, None)
@@ -114,7 +113,6 @@ impl DataPort {
             Ok(response) => (response, None),
             Err(Failure(problem)) => {
                 let code = problem.code;
-                extended = ExtendedCode::ALL.iter().find(|extended| extended.text == problem.code_text());
                 let rendered = response::problem::render(&mut ctx, *problem, label);
                 sent_bytes = rendered.body().size_hint().lower();
                 (rendered, Some(code))
@@ -153,7 +151,7 @@ impl DataPort {
             });
         }
         if let Some(code) = code {
-            log_failure(&ctx, &tenant, code, extended, observation);
+            log_failure(&ctx, &tenant, code, observation);
         }
 
         let response = scheduled.finish(&ctx, observation, response);
@@ -177,14 +175,14 @@ fn compress(ctx: &RequestContext, response: Response) -> impl Future<Output = Re
 }
 
 /// Logs at most one line per second for each code; `left_out` counts the lines suppressed since the last one.
-fn log_failure(ctx: &RequestContext, path_tenant: &str, code: Code, extended: Option<&ExtendedCode>, observation: Observation) {
-    let name = extended.map_or(code.as_str(), |extended| extended.text);
+fn log_failure(ctx: &RequestContext, path_tenant: &str, code: Code, observation: Observation) {
+    let name = code.as_str();
     let trace_id = ctx.trace.id();
     let Observation { method, route, status, .. } = observation;
     // The caller's name applies within the tenant of its credential, which the path may not name.
     let tenant = ctx.local_principal().map_or(path_tenant, Principal::claimed_name);
     // These are expected outcomes, like a cache miss.
-    if matches!(code, Code::KeyNotFound | Code::PreconditionFailed) {
+    if matches!(code, Code::KeyNotFound | Code::UserNotFound | Code::PreconditionFailed) {
         tracing::debug!(tenant, code = name, trace_id, method, route, status, "request refused");
         return;
     }
@@ -237,6 +235,21 @@ fn check_head(ctx: &RequestContext) -> Result<(), Failure> {
     check_tls(&ctx.head)?;
     check_size(&ctx.head)?;
     headers::check_write(&ctx.head.method, ctx.headers())
+}
+
+/// In HTTP/1.0, a body without a length ends with the connection, so an aborted one looks whole. An export and a large compressed body
+/// have no length. This must precede the relay, which uses HTTP/1.1.
+fn restrict_http_10(head: &mut Parts, route_label: &str) -> Result<(), Failure> {
+    if head.version != Version::HTTP_10 {
+        return Ok(());
+    }
+    if route_label == path::EXPORT {
+        let detail = "an export needs HTTP/1.1 or HTTP/2, because HTTP/1.0 cannot signal an aborted response; \
+                      if nginx forwards the request, set `proxy_http_version 1.1`";
+        return Err(Failure::new(Code::InvalidParameter, detail));
+    }
+    head.headers.remove(header::ACCEPT_ENCODING);
+    Ok(())
 }
 
 async fn dispatch(ctx: &mut RequestContext, route: Route<'_>) -> Result<Response<Body>, Failure> {

@@ -51,7 +51,6 @@ use crate::{
     app::tests::{TestMember, tenant_claims},
     fixtures::{TEST_TIMEOUT, eventually},
     ingress::{DataPort, relay::Relay},
-    state::Level,
     telemetry::metrics::RequestMetrics,
 };
 
@@ -135,17 +134,6 @@ impl Client {
             port,
             tenant: "acme",
         }
-    }
-
-    /// Creates a client whose member has reached the newest feature level.
-    pub(super) async fn upgraded() -> Self {
-        Self::upgraded_with(TenantLimits::default()).await
-    }
-
-    pub(super) async fn upgraded_with(limits: TenantLimits) -> Self {
-        let client = Self::with_limits(limits).await;
-        eventually("the level is raised", || client.member.app.latest_view().level() >= Level::NEWEST).await;
-        client
     }
 
     /// Creates a second tenant, `other`, and returns a client for it.

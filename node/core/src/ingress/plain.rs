@@ -21,7 +21,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either};
 use hyper::body::{Body as _, Frame};
-use kvfleet_api::{access::TlsMode, error::ExtendedCode, path::TENANTS, token::Claims};
+use kvfleet_api::{Code, access::TlsMode, path::TENANTS, token::Claims};
 use kvfleet_identity::password;
 use tokio::time::Instant;
 
@@ -41,7 +41,7 @@ struct LacksTls;
 pub(crate) fn check_tls(head: &Parts) -> Result<(), Failure> {
     if head.extensions.get::<LacksTls>().is_some() {
         let detail = "this cluster requires TLS: use https:// with the same host and port, and trust the cluster's data CA";
-        return Err(Failure::extended(ExtendedCode::TLS_REQUIRED, detail));
+        return Err(Failure::new(Code::TlsRequired, detail));
     }
     Ok(())
 }

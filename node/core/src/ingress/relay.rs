@@ -215,7 +215,7 @@ impl Relay {
             deadline,
         } = search;
         let origin = tenant.origin.map(|(shard, _)| shard);
-        let known = credential.zip(app.shards_with_moves());
+        let known = credential.zip(app.shard_count());
         let is_removed = known.is_some_and(|(credential, shards)| is_shard_removed(credential, shards));
         let removed = if is_removed { origin } else { None };
         let mut candidates = BTreeSet::from([self.shard]);

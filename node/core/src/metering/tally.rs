@@ -62,6 +62,7 @@ pub fn is_refusal(code: Code) -> bool {
             | Code::Overloaded
             | Code::StorageQuotaExceeded
             | Code::KeyCountExceeded
+            | Code::TooManyCredentials
             | Code::InsufficientStorage
             | Code::ValueTooLarge
             | Code::BatchTooLarge

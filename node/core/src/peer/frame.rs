@@ -28,8 +28,6 @@ pub(super) const MIN_FORMAT: u8 = 3;
 pub(super) const MAX_FORMAT: u8 = 3;
 pub(super) const LENGTH_BYTES: usize = 4;
 pub(super) const HEADER_BYTES: usize = 82;
-/// The header of releases up to 0.6.0, which ends before `usable_bytes`.
-const MIN_HEADER_BYTES: usize = 74;
 
 /// The operation that a request invokes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,11 +159,11 @@ pub(super) struct FrameHeader {
 /// An invalid frame. The frame boundary is lost, so the connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
-    #[error("a frame of {length} bytes is outside the allowed range of {MIN_HEADER_BYTES} to {MAX_FRAME_BYTES}")]
+    #[error("a frame of {length} bytes is outside the allowed range of {HEADER_BYTES} to {MAX_FRAME_BYTES}")]
     Length { length: usize },
     #[error("unsupported frame format {found}: this member supports {MIN_FORMAT} to {MAX_FORMAT}")]
     Format { found: u8 },
-    #[error("invalid header length {header} in a frame of {length} bytes: the minimum is {MIN_HEADER_BYTES}")]
+    #[error("invalid header length {header} in a frame of {length} bytes: the minimum is {HEADER_BYTES}")]
     FrameHeader { header: usize, length: usize },
 }
 
@@ -210,7 +208,7 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
         return Ok(None);
     };
     let length = prefix.get_u32() as usize;
-    if !(MIN_HEADER_BYTES..=MAX_FRAME_BYTES).contains(&length) {
+    if !(HEADER_BYTES..=MAX_FRAME_BYTES).contains(&length) {
         return Err(FrameError::Length { length });
     }
     if bytes.len() < LENGTH_BYTES + length {
@@ -228,7 +226,7 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
     let method = frame.get_u8();
     let detail = frame.get_u8();
     let header = usize::from(frame.get_u16());
-    if !(MIN_HEADER_BYTES..=length).contains(&header) {
+    if !(HEADER_BYTES..=length).contains(&header) {
         return Err(FrameError::FrameHeader { header, length });
     }
 
@@ -260,7 +258,7 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
         timestamp_ms: frame.get_u64(),
         free_bytes: frame.get_u64(),
         request_id: frame.get_u64(),
-        usable_bytes: frame.try_get_u64().unwrap_or(u64::MAX),
+        usable_bytes: frame.get_u64(),
     };
     Ok(Some((header, body)))
 }
@@ -311,19 +309,6 @@ mod tests {
     }
 
     #[test]
-    fn header_of_release_0_6_has_unknown_usable_space() {
-        let mut bytes = BytesMut::from([0, 0, 0, 82, 3, 1, 2, 0, 0, 74, 0, 0, 0, 9].as_slice());
-        bytes.extend([7; 16]);
-        bytes.extend((1..=6_u64).flat_map(u64::to_be_bytes));
-        bytes.extend(b"one body");
-        let expected = FrameHeader {
-            usable_bytes: u64::MAX,
-            ..header()
-        };
-        assert_eq!(read(&mut bytes), Ok(Some((expected, Bytes::from_static(b"one body")))));
-    }
-
-    #[test]
     fn frames_round_trip_when_read_byte_by_byte() {
         let mut sent = BytesMut::new();
         let refusal = FrameHeader {
@@ -345,7 +330,7 @@ mod tests {
 
     #[test]
     fn lengths_are_checked_before_anything_is_allocated() {
-        for length in [0, MIN_HEADER_BYTES - 1, MAX_FRAME_BYTES + 1, u32::MAX as usize] {
+        for length in [0, HEADER_BYTES - 1, MAX_FRAME_BYTES + 1, u32::MAX as usize] {
             let mut bytes = BytesMut::new();
             bytes.put_u32(length as u32);
             let before = bytes.capacity();
@@ -366,7 +351,7 @@ mod tests {
         for found in [MIN_FORMAT - 1, MAX_FORMAT + 1] {
             assert_eq!(read_with_byte(4, found), Err(FrameError::Format { found }));
         }
-        for header in [73, 87] {
+        for header in [81, 87] {
             assert_eq!(
                 read_with_byte(9, header),
                 Err(FrameError::FrameHeader {

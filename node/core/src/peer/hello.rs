@@ -1,5 +1,5 @@
-//! The hello that both ends send first on an authenticated connection. It identifies the member and negotiates the frame format. Each
-//! peer's feature levels are recorded.
+//! The hello that both ends send first on an authenticated connection. It identifies the member and negotiates the frame format. A peer
+//! that does not support [`Level::FLOOR`] is refused.
 //!
 //! ```text
 //! "kvhi" | length u16 | message with numbered fields
@@ -27,7 +27,7 @@ use tokio::{
 };
 
 use super::frame;
-use crate::{locked::Locked, logging::LogSampler};
+use crate::{locked::Locked, logging::LogSampler, state::Level};
 
 const MAGIC: &[u8; 4] = b"kvhi";
 /// The maximum accepted length. A typical hello has about 65 bytes.
@@ -39,7 +39,7 @@ const MAX_PEERS: usize = 64;
 /// The feature levels that a member supports.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct FeatureLevels {
-    /// The lowest group level that the member supports.
+    /// The lowest group level at which the member serves.
     #[prost(uint32, tag = "1")]
     pub lowest: u32,
     /// The highest group level that the member supports.
@@ -73,7 +73,7 @@ pub(super) struct Hello {
     pub(super) version: String,
     #[prost(message, required, tag = "8")]
     pub(super) levels: FeatureLevels,
-    /// The member's election timeout. Releases up to 0.7.0 omit it, which decodes as 0.
+    /// The member's election timeout. Release 0.7.0 omits it, which decodes as 0.
     #[prost(uint32, tag = "9")]
     pub(super) election_timeout_ms: u32,
 }
@@ -98,6 +98,12 @@ pub(super) enum HelloError {
         if remote.highest < local.lowest { &remote.name } else { &local.name }
     )]
     NoCommonFormat { local: Box<Hello>, remote: Box<Hello> },
+    #[error(
+        "member {name} (version {version}) supports feature levels up to {highest}, and this release needs level {}: {}",
+        Level::FLOOR,
+        Level::floor_remedy()
+    )]
+    BelowFloor { name: String, version: String, highest: u32 },
     #[error("member {name} belongs to another cluster")]
     OtherCluster { name: String },
     #[error("it did not begin with a hello: it is not a member, or it runs kvnode 0.1.0: stop all members and upgrade them together")]
@@ -121,7 +127,6 @@ pub(super) struct Greeter {
 
 #[derive(Debug)]
 struct PeerRecord {
-    levels: FeatureLevels,
     election_timeout: Duration,
     /// Set if the peer's last hello was refused.
     error: Option<HelloError>,
@@ -152,12 +157,6 @@ impl Greeter {
 
     pub(super) fn local(&self) -> &Hello {
         &self.local
-    }
-
-    /// Returns the feature levels from a member's last hello.
-    pub(super) fn levels_of(&self, member: u64) -> Option<FeatureLevels> {
-        let members = self.members.lock();
-        members.get(&member).map(|record| record.levels)
     }
 
     /// Returns the election timeout from a member's last hello.
@@ -229,6 +228,14 @@ impl Greeter {
         if remote.cluster != self.local.cluster {
             return Err(HelloError::OtherCluster { name: remote.name.clone() });
         }
+        if remote.levels.highest < Level::FLOOR.0 {
+            return Err(HelloError::BelowFloor {
+                name: remote.name.clone(),
+                version: remote.version.clone(),
+                highest: remote.levels.highest,
+            });
+        }
+
         let common = remote.highest.min(self.local.highest);
         u8::try_from(common)
             .ok()
@@ -252,7 +259,7 @@ impl Greeter {
             tracing::warn!(%error, member = %remote.sender, "incompatible peer");
         }
         let was_logged = new_error.is_some();
-        // The feature levels of other shards' members are irrelevant here.
+        // The members of other shards are irrelevant here.
         if remote.sender == 0 || (is_foreign && rejection.is_none()) {
             return was_logged;
         }
@@ -263,7 +270,6 @@ impl Greeter {
             members.remove(&oldest);
         }
         let record = PeerRecord {
-            levels: remote.levels,
             election_timeout: Duration::from_millis(remote.election_timeout_ms.into()),
             error: rejection,
             seen_at: Instant::now(),

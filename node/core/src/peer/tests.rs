@@ -64,7 +64,7 @@ fn settings(id: u64, shard: u32) -> TransportSettings {
         id,
         name: format!("m{id:x}"),
         compress_above: 0,
-        levels: levels(2),
+        levels: levels(10),
         election_timeout: Duration::from_millis(900),
     }
 }
@@ -74,7 +74,7 @@ fn hello_of(lowest: u32, highest: u32) -> Hello {
         lowest,
         highest,
         version: "9.9.9".to_owned(),
-        ..hello::local_hello(CLUSTER, 0, REMOTE, "m22", levels(7), Duration::ZERO)
+        ..hello::local_hello(CLUSTER, 0, REMOTE, "m22", levels(17), Duration::ZERO)
     }
 }
 

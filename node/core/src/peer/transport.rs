@@ -149,11 +149,6 @@ impl Transport {
         &self.inner.member.context.states
     }
 
-    /// Returns the feature levels from a member's last hello, or `None` if it has not connected yet.
-    pub fn levels_of(&self, member: u64) -> Option<FeatureLevels> {
-        self.inner.member.context.greeter.levels_of(member)
-    }
-
     /// Returns the election timeout from a member's last hello, or `None` if it has not connected yet. It is zero if the member's release
     /// does not announce it.
     pub fn election_timeout_of(&self, member: u64) -> Option<Duration> {

@@ -7,10 +7,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
-use kvfleet_api::{
-    Code, Problem,
-    error::{ExtendedCode, Outcome},
-};
+use kvfleet_api::{Code, Problem, error::Outcome};
 
 use super::{sink::Sink, trace_id::new_trace_id};
 use crate::{
@@ -31,11 +28,6 @@ impl From<Failure> for Box<Problem> {
 impl Failure {
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
         Failure(Box::new(Problem::new(code, detail, "")))
-    }
-
-    /// Creates a failure with a code that has no variant in [`Code`].
-    pub fn extended(code: ExtendedCode, detail: impl Into<String>) -> Self {
-        Failure(Box::new(Problem::new(code.base, detail, "").with_code(code.text, code.title)))
     }
 
     /// Sets the part of the request that is at fault.

@@ -199,7 +199,8 @@ impl Group {
     }
 
     /// Checks whether clients should be routed here. A ready member is a voter that hears from a leader and can call it (or, as the leader,
-    /// has a quorum), is not far behind, serves local reads and has a working disk. The error is a human-readable reason.
+    /// has a quorum), has reached [`Level::FLOOR`], is not far behind, serves local reads and has a working disk. The error is a
+    /// human-readable reason.
     pub fn readiness(&self) -> Result<(), String> {
         readiness(
             &self.parts.core,
@@ -275,9 +276,9 @@ impl Group {
         self.parts.core.faults.damage()
     }
 
-    /// The lowest and highest feature levels that this binary supports.
+    /// The lowest and highest feature levels at which this binary serves.
     pub fn supported_levels(&self) -> (Level, Level) {
-        (Level::FIRST, self.parts.core.faults.max_level)
+        (Level::FLOOR, self.parts.core.faults.max_level)
     }
 
     /// The reasons why the feature level was not raised at the leader's last check. Empty on other members.
@@ -290,7 +291,7 @@ impl Group {
         self.parts.level.expect_no_settings();
     }
 
-    /// Waits until the feature level is the highest that this member supports, is held, or a timeout has passed.
+    /// Waits for the floor, and then until the feature level is the highest that this member supports, is held, or a timeout has passed.
     pub async fn level_settled(&self) {
         self.parts.level.settled().await;
     }

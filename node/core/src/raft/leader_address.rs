@@ -73,11 +73,6 @@ impl LeaderLocator<'_> {
         progress::followers_with(&self.0.parts.core, index)
     }
 
-    /// Whether this member serves the Redis port.
-    pub fn has_redis_port(&self) -> bool {
-        *self.0.parts.redis_port.lock() != 0
-    }
-
     pub fn set_redis_port(&self, port: u16) {
         *self.0.parts.redis_port.lock() = port;
     }

@@ -29,8 +29,7 @@ pub struct Banner<'a> {
     pub admin: SocketAddr,
     /// The demo tenant's token.
     pub token: &'a str,
-    /// `None` while the feature level is held.
-    pub admin_token: Option<&'a str>,
+    pub admin_token: &'a str,
     pub tls: TlsMode,
     /// The file with which clients verify the data port.
     pub data_ca: &'a Path,
@@ -43,7 +42,7 @@ impl Banner<'_> {
     /// Renders the banner. Programs parse it: exactly one line starts with `curl `, only that line contains `Bearer`, and the last line
     /// ends with `Ctrl-C`.
     pub fn text(&self) -> String {
-        let Banner { token, .. } = self;
+        let Banner { token, admin_token, .. } = self;
         let address = reachable(self.data);
         let data_ca = quoted(self.data_ca);
         let trust = format!("--cacert {data_ca}");
@@ -55,7 +54,6 @@ impl Banner<'_> {
 
         let endpoint = format!("{scheme}://{address}/api/v1/tenants/{DEMO_TENANT}");
         let url = format!("{endpoint}/keys/greeting");
-        let cli_token = self.admin_token.unwrap_or(token);
         let ca = if options.is_empty() {
             String::new()
         } else {
@@ -64,10 +62,6 @@ impl Banner<'_> {
 
         let admin_address = reachable(self.admin);
         let certs = quoted(self.data_ca.parent().unwrap_or(self.data_ca));
-        let admin = self
-            .admin_token
-            .map(|token| format!("Admin token, which also manages tokens and users: {token}\n"));
-        let admin = admin.unwrap_or_default();
 
         let redis = self.redis.map(reachable).map_or_else(String::new, |address| {
             let scheme = if options.is_empty() { "redis" } else { "rediss" };
@@ -82,9 +76,10 @@ impl Banner<'_> {
              Write a key (paste this line into another terminal):\n\
              curl -X PUT -H 'Authorization: Bearer {token}' -H 'Content-Type: text/plain' --data-binary 'hello' {options}'{url}'\n\
              Read it back with the same line, but without `-X PUT` and `--data-binary 'hello'`.\n\
-             {redis}{tls}{admin}\
+             {redis}{tls}\
+             Admin token, which also manages tokens and users: {admin_token}\n\
              For kubectl kv and the client libraries:\n\
-             export KVFLEET_ENDPOINT='{endpoint}' KVFLEET_TOKEN={cli_token}{ca}\n\
+             export KVFLEET_ENDPOINT='{endpoint}' KVFLEET_TOKEN={admin_token}{ca}\n\
              export KVFLEET_ADMIN='{admin_address}' KVFLEET_ADMIN_TLS_DIR={certs}\n\
              Health: http://{}/readyz   metrics: http://{}/metrics   end: Ctrl-C\n",
             self.data_dir.display(),
@@ -122,7 +117,7 @@ mod tests {
             metrics: address,
             admin: address,
             token: "t.o.k",
-            admin_token: Some("a.d.m"),
+            admin_token: "a.d.m",
             tls: TlsMode::Off,
             data_ca: Path::new("/tmp/x/certs/data-ca.crt"),
             data_dir: Path::new("/tmp/x"),

@@ -1,23 +1,19 @@
 //! Applies the tenants of `--tenants` and writes their tokens, as the operator does for Tenant resources.
 
 use std::{
-    fs::{self, OpenOptions},
+    fs,
     io::Write,
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::Duration,
 };
 
-use kvfleet_api::{
-    access::{TenantAccess, TenantExtras, TenantReport},
-    tenant::{Access, TenantState, Weight},
-};
+use kvfleet_api::tenant::{Access, TenantReport, TenantRequest, TenantState};
 use kvfleet_identity::{ClusterId, Signer};
 
 use super::tenants::{TenantSpec, is_from_file};
 use crate::{
     raft::{Group, ProposeError},
-    state::{Command, Refusal, Response, Views, first_level_limits, without_raised_batch_limits},
+    state::{Command, Refusal, Response, Views},
 };
 
 /// Timeout of one proposal. It is retried while the group has no leader.
@@ -63,8 +59,7 @@ async fn awaits_promotion(group: &Group, views: &Views, name: &str) -> bool {
     false
 }
 
-/// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing. Options, a weight, grants and
-/// limits that the group's feature level does not support yet keep their defaults, which the returned report shows.
+/// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing.
 ///
 /// # Errors
 /// Fails if the group rejects the tenant, another shard has it, or this member stops.
@@ -74,10 +69,14 @@ pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<Tena
         return Err(ProvisionError::AwaitsPromotion { name: name.clone() });
     }
 
-    let mut config = spec.config.clone();
-    let mut extras = TenantExtras::new(spec.access.clone(), spec.weight, spec.options);
+    let request = TenantRequest {
+        config: spec.config.clone(),
+        access: spec.access.clone(),
+        weight: spec.weight,
+        options: spec.options,
+    };
     loop {
-        let command = Command::put_tenant(name.clone(), config.clone(), &extras);
+        let command = Command::put_tenant(name.clone(), request.clone());
         match group.propose(command, tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await {
             Ok(Response::Refused(Refusal::TenantMoving)) => {
                 let barrier = group.read_barrier(tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await;
@@ -91,29 +90,6 @@ pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<Tena
                 let reason = format!("{response:?}");
                 let name = name.clone();
                 return response.tenant_report().ok_or(ProvisionError::Refused { name, reason });
-            }
-            Err(ProposeError::NotYetSupported { level, .. }) if !extras.is_default() => {
-                // A member that lags sees an old level, and must not remove grants, a weight or options that are in effect.
-                let barrier = group.read_barrier(tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await;
-                if barrier.is_err() || views.latest().level() != level {
-                    tokio::time::sleep(RETRY_DELAY).await;
-                } else if !extras.options.is_default() {
-                    extras.options.postpone(&mut config.limits);
-                } else if extras.access.has_passwords() {
-                    extras.access = extras.access.without_passwords();
-                } else if extras.access.has_several_claims() {
-                    extras.access.grants.retain(|grant| !grant.holder.has_several_claims());
-                } else if extras.weight.is_default() {
-                    extras.access = TenantAccess::default();
-                } else {
-                    extras.weight = Weight::DEFAULT;
-                }
-            }
-            Err(ProposeError::NotYetSupported { .. }) if config.limits != without_raised_batch_limits(&config.limits) => {
-                config.limits = without_raised_batch_limits(&config.limits);
-            }
-            Err(ProposeError::NotYetSupported { .. }) if config.limits != first_level_limits(&config.limits) => {
-                config.limits = first_level_limits(&config.limits);
             }
             // Retrying is safe, because the command is idempotent. `propose` has already waited for a leader.
             Err(error @ (ProposeError::NoLeader { .. } | ProposeError::Deadline { .. })) => {
@@ -142,10 +118,10 @@ pub async fn suspend_undeclared(group: &Group, views: &Views, declared: &[Tenant
 
     let mut revision = 0;
     for report in reports {
-        let tenant = report.status.name.as_str();
+        let tenant = report.name.as_str();
         let is_declared = declared.iter().any(|spec| spec.name == tenant);
-        let is_served = report.status.state == TenantState::Active && report.status.config.limits.access != Access::Suspended;
-        if is_declared || !is_served || !is_from_file(&report.status) || report.departure.is_some() {
+        let is_served = report.state == TenantState::Active && report.config.limits.access != Access::Suspended;
+        if is_declared || !is_served || !is_from_file(&report) || report.departure.is_some() {
             continue;
         }
         // Its entry may still be in the file of the shard that it came from.
@@ -159,7 +135,7 @@ pub async fn suspend_undeclared(group: &Group, views: &Views, declared: &[Tenant
 
         let mut spec = TenantSpec {
             name: tenant.to_owned(),
-            config: report.status.config,
+            config: report.config,
             access: report.access,
             weight: report.weight,
             options: report.options,
@@ -167,7 +143,7 @@ pub async fn suspend_undeclared(group: &Group, views: &Views, declared: &[Tenant
         spec.config.limits.access = Access::Suspended;
         match put(group, views, &spec).await {
             Ok(suspended) => {
-                revision = suspended.status.revision;
+                revision = suspended.revision;
                 tracing::warn!(
                     tenant,
                     "suspended the tenant, because --tenants lacks it; its data stays, and adding it again resumes it"
@@ -214,18 +190,13 @@ pub fn write_token(directory: &Path, name: &str, Credential { grant, token }: &C
         Some(grant) => format!("{name}.{grant}.token"),
         None => format!("{name}.token"),
     };
-    let path = directory.join(&file);
-    let temporary = directory.join(format!(".{file}.{}.tmp", std::process::id()));
+    let path = directory.join(file);
     let write = || -> std::io::Result<()> {
         fs::create_dir_all(directory)?;
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&temporary)?;
-        writeln!(file, "{token}")?;
-        fs::rename(&temporary, &path)
+        let mut temporary = tempfile::NamedTempFile::new_in(directory)?;
+        writeln!(temporary, "{token}")?;
+        temporary.persist(&path)?;
+        Ok(())
     };
     write().map_err(|source| ProvisionError::Token {
         name: name.to_owned(),

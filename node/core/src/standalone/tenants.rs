@@ -23,7 +23,7 @@ use std::{
 
 use kvfleet_api::{
     access::TenantAccess,
-    tenant::{Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantStatus, Weight, bounds},
+    tenant::{Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantReport, Weight, bounds},
 };
 use kvfleet_units::{duration, encoding, quantity};
 use serde::Deserialize;
@@ -93,7 +93,7 @@ fn owner(name: &str) -> String {
 }
 
 /// Whether a stored configuration comes from a tenants file, on any shard.
-pub(super) fn is_from_file(tenant: &TenantStatus) -> bool {
+pub(super) fn is_from_file(tenant: &TenantReport) -> bool {
     tenant.config.uid == UID && tenant.config.owner == owner(&tenant.name)
 }
 

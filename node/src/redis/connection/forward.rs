@@ -22,7 +22,7 @@ use kvfleet_node_core::{
     protocol::problem::Failure,
     raft::FollowerTerm,
 };
-use kvfleet_node_state::state::{Level, TenantId};
+use kvfleet_node_state::state::TenantId;
 use kvfleet_sync::locked::Locked;
 use rustls::pki_types::ServerName;
 use tokio::{
@@ -91,9 +91,6 @@ impl Forwarder {
     ) -> Result<Option<Upstream>, Failure> {
         let data = &self.port.data;
         let deadline = data.app.deadline(None)?;
-        // A member of 0.4.0 refuses the announcement, and delays an address that it often refuses.
-        let may_announce = data.app.latest_view().level() >= Level::PAGES;
-        let client = if may_announce { client } else { None };
         loop {
             let share_key = match caller {
                 Caller::Local(_) if origin == Origin::Follower || data.app.leader().own_term().is_some() => return Ok(None),
@@ -203,7 +200,7 @@ impl Forwarder {
         if stream.read_u8().await? != ACCEPTED {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        // The reply to the announcement is one line. It is an error if another shard still runs 0.4.0.
+        // The reply to the announcement is one line.
         while announcement.is_some() && stream.read_u8().await? != b'\n' {}
         Ok((stream, address))
     }

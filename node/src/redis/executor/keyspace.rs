@@ -11,12 +11,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use kvfleet_api::{Code, tenant::bounds};
+use kvfleet_api::tenant::bounds;
 use kvfleet_node_core::{
     app::{self, Action, Keys, Principal, SELF_ALIAS, Verb},
     protocol::problem::Failure,
 };
-use kvfleet_node_state::state::{Level, Ttl, checks};
+use kvfleet_node_state::state::{Ttl, checks};
 use kvfleet_redis::{
     command::Access,
     escape::{escape, record_key, record_prefix, redis_key, unescape},
@@ -204,17 +204,6 @@ impl<'a> Context<'a> {
         self.overlay.load(&key, &self.state.collections).map(|()| key)
     }
 
-    /// Refuses a stream while the shard can still return to a release that has none.
-    fn check_level(&self, value: &Value) -> Result<(), Failure> {
-        if value.value_type() == Type::Stream && self.overlay.view.level() < Level::PAGES {
-            return Err(Failure::new(
-                Code::NotYetSupported,
-                "streams need feature level 8; finish the upgrade of the cluster",
-            ));
-        }
-        Ok(())
-    }
-
     fn cursor_position(&mut self, cursor: u64) -> Result<String, Error> {
         let position = self
             .state
@@ -309,14 +298,12 @@ impl Keyspace for Context<'_> {
 
     fn modify(&mut self, key: &[u8]) -> Result<Option<&mut Value>, Error> {
         let key = self.loaded_key(key)?;
-        self.overlay.value(&key).map_or(Ok(()), |value| self.check_level(value))?;
         self.has_changed_collection = true;
         Ok(self.overlay.value_mut(&key)?)
     }
 
     fn set(&mut self, key: &[u8], value: Value, expiry: Expiry) -> Result<(), Error> {
         let key = self.key(key)?;
-        self.check_level(&value)?;
         self.has_changed_collection |= value.collection().is_some();
         self.check_size(&key, if let Value::String(text) = &value { text.len() } else { 0 })?;
         self.notify_new(&key)?;
@@ -359,7 +346,6 @@ impl Keyspace for Context<'_> {
         let from = self.key(from)?;
         self.access = Access::Write;
         let to = self.key_in(database, to)?;
-        self.check_level(&value)?;
         self.check_size(&to, if let Value::String(text) = &value { text.len() } else { 0 })?;
         self.notify_record(Class::New, "new", &to)?;
         Ok(self.overlay.copy(&from, &to, value)?)

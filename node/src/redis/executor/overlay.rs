@@ -323,7 +323,6 @@ impl Overlay {
     pub(crate) fn paging(&self, page_above: Option<u64>) -> Paging<'_> {
         Paging {
             tenant: &self.tenant,
-            level: self.view.level(),
             page_above,
         }
     }

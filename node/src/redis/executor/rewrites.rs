@@ -31,7 +31,6 @@ impl Rewrites {
     /// Counts the rewrites of a committed write.
     pub(crate) fn record(&mut self, overlay: &Overlay, write: &Write, page_above: Option<u64>) {
         let tenant = &overlay.tenant;
-        let is_automatic = overlay.paging(page_above).is_automatic();
         let has_reader = tenant.paging.has_reader(overlay.now_ms);
 
         for bytes in write.operations.iter().filter_map(rewritten_bytes) {
@@ -39,15 +38,14 @@ impl Rewrites {
                 *self = Rewrites::default();
                 self.since = Some(Instant::now());
             }
-            if is_automatic && !has_reader {
+            if page_above.is_none() && !has_reader {
                 self.avoidable_bytes += bytes;
             } else if bytes > WARNING_VALUE_BYTES {
                 self.unavoidable += 1;
                 if self.unavoidable == WARNING_REWRITES {
                     let cause = match page_above {
                         Some(_) => "the collection is smaller than the configured threshold",
-                        None if is_automatic => "the tenant's change feed is read, and its events need whole values",
-                        None => "the feature level is below 10",
+                        None => "the tenant's change feed is read, and its events need whole values",
                     };
                     warn(&tenant.name, bytes, cause);
                 }

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use kvfleet_api::{
-    access::{self as api, PasswordHmac, TenantReport},
-    tenant::{TenantStatus, Weight},
+    access::{self as api, PasswordHmac},
+    tenant::{TenantOptions, TenantReport, Weight},
 };
 
 use super::codec::{
@@ -11,6 +11,7 @@ use super::codec::{
     fields::{Message, Output},
     numbered::{choice, message, numbers},
 };
+use super::tenants::TenantStatus;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -135,26 +136,29 @@ impl TenantAccess {
         self
     }
 
-    pub(super) fn has_several_claims(&self) -> bool {
-        self.grants.iter().any(|grant| matches!(grant.holder, Holder::OidcClaims { .. }))
-    }
-
-    pub(super) fn has_passwords(&self) -> bool {
-        self.grants.iter().any(|grant| matches!(grant.holder, Holder::Password { .. }))
-    }
-
     /// Whether the tenant's own token is accepted if it was issued at this time, in Unix seconds.
     pub fn accepts_own_token(&self, issued_at: u64) -> bool {
         !self.own_token_revoked && issued_at >= self.own_token_since.unwrap_or(0)
     }
 
+    /// Returns the report of a tenant that has these credentials, the default options and no move.
     pub(super) fn report(&self, status: TenantStatus, weight: Weight) -> TenantReport {
-        let mut report = TenantReport::from(status);
-        report.weight = weight;
-        report.access = self.into();
-        report.grant_revisions = self.grants.iter().map(|grant| (grant.name.clone(), grant.revision)).collect();
-        report.own_token_since = self.own_token_since;
-        report
+        TenantReport {
+            name: status.name,
+            id: status.id,
+            state: status.state,
+            revision: status.revision,
+            config: status.config,
+            credential_issued_at: status.credential_issued_at,
+            usage: status.usage,
+            access: self.into(),
+            grant_revisions: self.grants.iter().map(|grant| (grant.name.clone(), grant.revision)).collect(),
+            own_token_since: self.own_token_since,
+            weight,
+            options: TenantOptions::default(),
+            origin: None,
+            departure: None,
+        }
     }
 }
 

@@ -31,7 +31,6 @@ fn entry(bytes: &[u8]) {
     match entry::decode(&bytes) {
         Ok(Proposals::One(proposal)) => {
             assert_eq!(Proposal::decode(&proposal.encode()).as_ref(), Ok(&*proposal));
-            let _ = proposal.command.level();
         }
         Ok(Proposals::Many(writes)) => {
             assert_eq!(entry::response_count(&bytes), writes.len());

@@ -2,6 +2,8 @@
 //!
 //! The level is part of the replicated state. Each member reports the levels that it supports. The leader raises the level with a log entry
 //! once every member supports the next one and nothing holds it back. Until then, a member can be rolled back to the previous release.
+//!
+//! A member serves only from [`Level::FLOOR`] (docs/internals/adr/0086). It opens data of any lower level, and replays its log.
 
 use std::fmt;
 
@@ -20,62 +22,24 @@ use crate::storage::StoreError;
 pub struct Level(pub u32);
 
 impl Level {
-    /// The level of a newly formed group.
+    /// The level at the start of every log.
     pub const FIRST: Level = Level(1);
-    /// A log entry may contain multiple writes.
-    pub const MULTI_WRITE: Level = Level(2);
-    /// The REST API beyond put and delete: counters, lists, updates and transactions.
-    pub const FULL_API: Level = Level(3);
-    /// Members forward a request to the shard named in its token, so the cluster may have several shards.
-    pub const SHARDS: Level = Level(kvfleet_api::admin::LEVEL_SHARDS);
-    /// Grants, tokens, users and the audit trail.
-    pub const ACCESS: Level = Level(kvfleet_api::access::LEVEL_ACCESS);
-    /// Copies and transfers of tenants, for backups and restores.
-    pub const BACKUP: Level = Level(kvfleet_api::backup::LEVEL_BACKUP);
-    /// Weights of tenants.
-    pub const WEIGHT: Level = Level(kvfleet_api::tenant::LEVEL_WEIGHT);
-    /// A change of only the metadata or expiry of a list needs quota for its elements, and not for their JSON.
-    pub const LIST_HEADER_QUOTA: Level = Level(7);
-    /// Grants that require several claims.
-    pub const CLAIMS: Level = Level(kvfleet_api::access::LEVEL_CLAIMS);
-    /// `Ttl::At`, for the expiry times of the Redis port.
-    pub const EXACT_EXPIRY: Level = Level(7);
-    /// Keys of more than 2,048 bytes.
-    pub const LONG_KEYS: Level = Level(kvfleet_api::tenant::LEVEL_LONG_KEYS);
-    /// Moves of tenants between shards.
-    pub const MOVES: Level = Level(kvfleet_api::moves::LEVEL_MOVES);
-    /// A stage notices a missing load.
-    pub const NUMBERED_LOADS: Level = Level(kvfleet_api::moves::LEVEL_NUMBERED_LOADS);
-    /// A shard remembers every tenant that has moved away.
-    pub const FINISHED_MOVES: Level = Level(8);
-    /// Grants with a password.
-    pub const PASSWORDS: Level = Level(kvfleet_api::access::LEVEL_PASSWORDS);
-    /// Paged collections, streams and exemptions from the quota.
-    pub const PAGES: Level = Level(8);
-    /// The setting for keyspace notifications.
-    pub const NOTIFICATIONS: Level = Level(8);
-    /// The sealed stages of a standby.
-    pub const STANDBY: Level = Level(kvfleet_api::backup::LEVEL_STANDBY);
-    /// The loads of a standby's round change its stage only after the seal.
-    pub const QUEUED_ROUNDS: Level = Level(9);
-    /// The notes of restores.
-    pub const RESTORE_NOTES: Level = Level(kvfleet_api::backup::LEVEL_RESTORE_NOTES);
-    /// A write is refused if it would replace a page that the collection's header calls unused.
-    pub const CHECKED_PAGES: Level = Level(9);
-    /// `Command::CorrectDigest`.
-    pub const DIGEST_CORRECTION: Level = Level(9);
-    /// `Command::LongWrite`, and `Exemption::Records`.
-    pub const LONG_WRITES: Level = Level(9);
-    /// A sealed long write counts as records of its tenant, so a transfer that needs an empty tenant is refused.
-    pub const SEALED_RECORDS: Level = Level(10);
-    /// The row of a long write has the size of its journal.
-    pub const JOURNAL_SIZE: Level = Level(10);
-    /// `Command::Paging`, and `Write::needs_early_paging`.
-    pub const EARLY_PAGING: Level = Level(10);
-    /// Options of tenants.
-    pub const OPTIONS: Level = Level(kvfleet_api::tenant::LEVEL_OPTIONS);
+    /// The lowest level at which this binary serves, and which it requires of its peers.
+    pub const FLOOR: Level = Level(kvfleet_api::admin::LEVEL_FLOOR);
+    /// The first release that supports [`Level::FLOOR`]. Its members can share a group with earlier ones, and with this binary.
+    pub const FLOOR_RELEASE: &str = "0.7.0";
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level(10);
+
+    /// Tells the user how members of earlier releases reach the floor. The first way keeps the data of every group, also on a RAM disk.
+    pub fn floor_remedy() -> String {
+        format!(
+            "run release {} on every member, restarting one at a time, and remove holdLevel, --hold-level and --max-level until the shard \
+             is at level {}. If the data directories survive a restart, you can instead stop all members and start them with this release",
+            Level::FLOOR_RELEASE,
+            Level::FLOOR
+        )
+    }
 
     pub fn next(self) -> Level {
         Level(self.0.saturating_add(1))
@@ -91,6 +55,26 @@ impl Level {
         }
         Ok(found)
     }
+}
+
+/// The levels at which the result of a command changes. They stay below the floor, so that an old log replays to the same rows.
+impl Level {
+    /// The settings store their retention times and `long_poll_ms`.
+    pub(super) const RETENTION_SETTINGS: Level = Level(3);
+    /// A tenant has an audit trail.
+    pub(super) const AUDIT_TRAIL: Level = Level(5);
+    /// A change of only the metadata or expiry of a list needs quota for its elements, and not for their JSON.
+    pub(super) const LIST_HEADER_QUOTA: Level = Level(7);
+    /// A shard remembers every tenant that has moved away.
+    pub(super) const FINISHED_MOVES: Level = Level(8);
+    /// The loads of a standby's round change its stage only after the seal.
+    pub(super) const QUEUED_ROUNDS: Level = Level(9);
+    /// A write is refused if it would replace a page that the collection's header calls unused.
+    pub(super) const CHECKED_PAGES: Level = Level(9);
+    /// A sealed long write counts as records of its tenant, so a transfer that needs an empty tenant is refused.
+    pub(super) const SEALED_RECORDS: Level = Level(10);
+    /// The row of a long write has the size of its journal.
+    pub(super) const JOURNAL_SIZE: Level = Level(10);
 }
 
 /// The feature level configuration that this process was started with.
@@ -112,7 +96,7 @@ impl LevelSupport {
     /// Returns the range that the admin API reports.
     pub fn range(self) -> LevelRange {
         LevelRange {
-            lowest: Level::FIRST.0,
+            lowest: Level::FLOOR.0,
             highest: self.highest.0,
         }
     }

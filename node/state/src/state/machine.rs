@@ -150,7 +150,6 @@ impl<S: Store> Machine<S> {
                 }
                 EntryBody::Proposal(proposal) => responses.push(apply_one(&mut batch, proposal, true)?),
                 EntryBody::Writes(writes) => {
-                    batch.tables.max_level.ensure_supports(Level::MULTI_WRITE)?;
                     for (index, write) in writes.into_iter().enumerate() {
                         responses.push(apply_one(&mut batch, write, index == 0)?);
                     }

@@ -25,7 +25,7 @@ pub use put::Put;
 pub use put_paged::PutPaged;
 pub use update::{NewValue, Update};
 
-use checks::{Condition, Ttl};
+use checks::Condition;
 use kvfleet_api::tenant::TenantLimits;
 use op_time::OpTime;
 
@@ -33,7 +33,6 @@ use super::{
     batch::Batch,
     codec::numbered::{choice, message},
     entries::refusal::{ApplyError, Refusal},
-    level::Level,
     rows::{
         list::ListEnd,
         pages::{PageWrite, ROW_OVERHEAD_BYTES, page_key},
@@ -199,20 +198,6 @@ impl Operation {
             Operation::Push(push) => &push.key,
             Operation::Pop(pop) => &pop.key,
             Operation::Timed(timed) => timed.operation.key(),
-        }
-    }
-
-    /// Returns the required feature level.
-    pub(super) fn level(&self) -> Level {
-        match self {
-            Operation::PutPaged(_) => Level::PAGES,
-            Operation::Timed(_) if matches!(self.inner(), Operation::PutPaged(_)) => Level::PAGES,
-            // A member of an earlier release would refuse the operation while the others apply it.
-            _ if self.key().len() > kvfleet_api::tenant::bounds::KEY_LENGTH_MAX as usize => Level::LONG_KEYS,
-            Operation::Put(Put { ttl: Ttl::At(_), .. }) | Operation::Update(Update { ttl: Ttl::At(_), .. }) => Level::EXACT_EXPIRY,
-            Operation::Put(put) if matches!(put.kind, Kind::Counter | Kind::List) => Level::FULL_API,
-            Operation::Put(_) | Operation::Delete(_) => Level::FIRST,
-            Operation::Update(_) | Operation::Add(_) | Operation::Push(_) | Operation::Pop(_) | Operation::Timed(_) => Level::FULL_API,
         }
     }
 

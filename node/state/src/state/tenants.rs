@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use kvfleet_api::{
     moves::{Departure, Freeze, Left, Origin},
-    tenant::{TenantConfig, TenantOptions, TenantState, TenantStatus, Weight},
+    tenant::{TenantConfig, TenantOptions, TenantState, Weight},
     usage::Used,
 };
 use kvfleet_collections::event::EventFlags;
@@ -49,6 +49,21 @@ impl Field for EventFlags {
         u32::take(wire, bytes).map(EventFlags)
     }
 }
+
+/// A tenant's configuration and usage, as a leader sends them in a response. The fields are those of a
+/// [`TenantReport`](kvfleet_api::tenant::TenantReport).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TenantStatus {
+    pub name: String,
+    pub id: u32,
+    pub state: TenantState,
+    pub revision: u64,
+    pub config: TenantConfig,
+    pub credential_issued_at: u64,
+    pub usage: Used,
+}
+
+message!(TenantStatus { 1 = name, 2 = id, 3 = state, 4 = revision, 5 = config, 6 = credential_issued_at, 7 = usage });
 
 /// A tenant. It is replaced as a whole when its configuration changes.
 #[derive(Clone, Debug, PartialEq, Eq)]

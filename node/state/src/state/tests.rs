@@ -305,8 +305,8 @@ fn put_config(name: &str, config: TenantConfig) -> Command {
 }
 
 fn put_weight(weight: Weight) -> Command {
-    let extras = kvfleet_api::access::TenantExtras::new(Default::default(), weight, Default::default());
-    Command::put_tenant("acme".to_owned(), config("uid-1", TenantLimits::default()), &extras)
+    let config = config("uid-1", TenantLimits::default());
+    Command::put_tenant("acme".to_owned(), kvfleet_api::tenant::TenantRequest { weight, ..config.into() })
 }
 
 fn release_tenant(name: &str, uid: &str) -> Command {

@@ -23,9 +23,8 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use kvfleet_api::{
-    access::TenantReport,
     admin::{Settings, SettingsStatus},
-    tenant::{DefaultConsistency, RateLimit, TenantLimits, TenantState, TenantStatus},
+    tenant::{DefaultConsistency, RateLimit, TenantLimits, TenantReport, TenantState},
     usage::Used,
 };
 
@@ -42,7 +41,7 @@ use super::{
         record::{Header, Record},
     },
     tables::Tables,
-    tenants::{Tenant, TenantId},
+    tenants::{Tenant, TenantId, TenantStatus},
 };
 use crate::storage::{CacheReader, Direction, Keyspace, Reader, Rows, StoreError};
 
@@ -201,11 +200,8 @@ impl View {
         tenant.map(|tenant| tenant.options.consistency).unwrap_or_default()
     }
 
-    /// Returns a tenant's rate limit, or `None` if the tenant does not exist or the feature level predates rate limiting. No I/O.
+    /// Returns a tenant's rate limit, or `None` if the tenant does not exist. No I/O.
     pub fn rate_limit(&self, tenant: TenantId) -> Option<&RateLimit> {
-        if self.level() < Level::FULL_API {
-            return None;
-        }
         let tenant = self.tables.tenants.by_id(tenant)?;
         Some(&tenant.config.limits.rate_limit)
     }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::{
-    backup::{ControlLine, ENTRY_PREFIX, End, FullRequest, IncrementRequest, Position, ShardTenants, TenantSummary},
+    backup::{ControlLine, ENTRY_PREFIX, End, FullRequest, IncrementRequest, Position, ShardListing, TenantSummary},
     path::admin,
 };
 use kvfleet_harness::{cluster::Port, wait};
@@ -103,7 +103,7 @@ fn end(lines: &str) -> Result<End> {
 
 /// Returns the shard's position, and the tenant `acme`.
 fn listing(testbed: &Testbed) -> Result<(Position, TenantSummary)> {
-    let shard: ShardTenants = serde_json::from_str(&post(testbed, admin::COPY_TENANTS, None::<&()>)?)?;
+    let shard: ShardListing = serde_json::from_str(&post(testbed, admin::COPY_TENANTS, None::<&()>)?)?;
     let tenant = shard.tenants.into_iter().find(|tenant| tenant.name == "acme");
     Ok((shard.view, tenant.context("the shard has no tenant acme")?))
 }

@@ -128,7 +128,7 @@ pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Js
 /// Like [`call`], for tokens, users and sessions.
 async fn account_call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> {
     Ok(match name {
-        "caller" => json!(client.caller().await?),
+        "caller" => json!(client.whoami().await?),
         "create_token" => {
             let mut token = NewToken::new(args.text("name"), args.permissions().unwrap_or_default());
             if let Some(ttl) = args.duration("ttl") {

@@ -193,10 +193,7 @@ impl Run<'_> {
         for shard in [0, 1] {
             let address = self.shards.address(shard, Port::Admin)?;
             let (moves, report) = wait::until(TIMEOUT, async || {
-                Ok((
-                    self.moves(shard).await?,
-                    self.shards.admin.tenant_report(address, self.tenant).await?,
-                ))
+                Ok((self.moves(shard).await?, self.shards.admin.tenant(address, self.tenant).await?))
             })
             .await?;
             assert_eq!(moves, [], "shard {shard}");

@@ -17,22 +17,11 @@ use kvfleet_harness::cases;
 
 #[test]
 fn previous_release_and_this_version_run_in_one_group() {
-    run_rounds(previous_release::binary);
-}
-
-/// The previous release may support every level, so this version with `--max-level` stands in for an older one.
-#[test]
-#[ignore = "slow"]
-fn older_version_refuses_to_start_after_the_level_is_raised() {
-    run_rounds(|| Ok(Binary::under_test()?.with_args(["--max-level=1"])));
-}
-
-fn run_rounds(older: fn() -> anyhow::Result<Binary>) {
     let rounds = cases::size("KVFLEET_UPGRADES", 1, 20);
     let mixed = Duration::from_secs(cases::size("KVFLEET_MIXED_SECONDS", 15, 120) as u64);
     harness::run(async {
         let versions = round::Versions {
-            previous: older()?,
+            previous: previous_release::binary()?,
             current: Binary::under_test()?,
         };
         println!("old version: {:?}", versions.previous);

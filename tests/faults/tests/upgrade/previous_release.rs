@@ -1,4 +1,4 @@
-//! Builds the `kvnode` of the previous release, which is the last line of `tests/compat/releases`. `KVFLEET_RELEASE` selects another one.
+//! Builds the `kvnode` of the previous release, which is the last line of `tests/compat/releases`.
 
 use std::{path::Path, process::Command};
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use kvfleet_faults::fault_cluster::Binary;
 
 pub fn binary() -> Result<Binary> {
-    binary_of(&std::env::var("KVFLEET_RELEASE").unwrap_or_default()).context("KVFLEET_RELEASE")
+    binary_of("")
 }
 
 /// Builds the last release whose version starts with `version`, unless it is cached.

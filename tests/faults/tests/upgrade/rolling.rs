@@ -102,15 +102,14 @@ impl RollingGroup {
         Ok(())
     }
 
-    /// Changes a limit of the tenant through a member. From level 5 on that writes an audit entry. Below it both versions must write the
-    /// same rows, or their digests differ.
+    /// Changes a limit of the tenant through a member. Both versions must write the same rows, or their digests differ.
     async fn change_limits(&self, index: usize) -> Result<()> {
         let admin = self.cluster.group.admin()?;
         let address = self.cluster.admin_port(index);
         wait::until(ADMIN_TIMEOUT, async || {
             let mut config = admin.tenant(address, TENANT).await?.context("the tenant is missing")?.config;
             config.limits.quota_keys -= 1;
-            admin.put_tenant(address, TENANT, &config).await?;
+            admin.put_tenant(address, TENANT, &config.into()).await?;
             Ok(())
         })
         .await

@@ -18,7 +18,7 @@ use crate::rolling::RollingGroup;
 const RAISE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct Versions {
-    /// The older binary, or a stand-in for it.
+    /// The binary of the previous release.
     pub previous: Binary,
     /// The binary under test.
     pub current: Binary,

@@ -165,7 +165,7 @@ class Group:
             member.wait_for(f"member {member.name}", lambda member=member: self.serves(member))
 
     def serves(self, member):
-        # A linearizable read can succeed earlier. Readiness also covers local reads, and the feature level that Redis commands need.
+        # A linearizable read can succeed earlier. Readiness also covers local reads, and the feature level.
         if not self.readiness(member).is_success:
             return False
         return not self.grant or self.request("GET", "tokens", member=member).is_success

@@ -200,7 +200,7 @@ impl<'p> Increment<'p> {
             if is_empty && section.settings.is_none() && section.ranges.is_empty() && section.oldest_tombstone.is_none() {
                 continue;
             }
-            lines.section(&section, tenant)?;
+            lines.section(section, tenant)?;
             for key in keys.keys() {
                 lines.entry(key, &view.key_state(tenant.id, key)?, now_ms)?;
             }

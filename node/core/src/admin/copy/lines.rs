@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use bytes::Bytes;
-use kvfleet_api::backup::{ControlLine, ENTRY_PREFIX, End, Section, SectionExtras};
+use kvfleet_api::backup::{ControlLine, ENTRY_PREFIX, End, Section};
 use serde::Serialize;
 
 use super::error::CopyError;
@@ -49,24 +49,13 @@ impl<'o, W: Write> LineWriter<'o, W> {
         self.end_line()
     }
 
-    /// Writes a [`ControlLine::Tenant`] with its extra fields.
-    pub(super) fn section(&mut self, section: &Section, tenant: &Tenant) -> Result<(), CopyError> {
-        #[derive(Serialize)]
-        struct Extended<'a> {
-            #[serde(flatten)]
-            section: &'a Section,
-            #[serde(flatten)]
-            extras: SectionExtras,
-        }
-        let mut extras = SectionExtras::default();
-        extras.notifications = Some(tenant.notifications.0).filter(|bits| *bits != 0);
+    /// Writes a [`ControlLine::Tenant`], with the tenant's notifications and options.
+    pub(super) fn section(&mut self, mut section: Section, tenant: &Tenant) -> Result<(), CopyError> {
+        section.notifications = Some(tenant.notifications.0).filter(|bits| *bits != 0);
         if section.settings.is_some() {
-            extras.options = tenant.options;
+            section.options = tenant.options;
         }
-        self.put(b"{\"tenant\":");
-        self.json(&Extended { section, extras });
-        self.put(b"}");
-        self.end_line()
+        self.control(&ControlLine::Tenant(section))
     }
 
     /// `now_ms` only determines the envelope's `ttl_seconds`.
@@ -157,5 +146,6 @@ pub(super) fn section(view: &View, tenant: &Tenant) -> Result<Section, CopyError
         settings: None,
         ranges: view.pending_ranges(tenant.id),
         oldest_tombstone: view.tombstones_since(tenant.id, 0).next().transpose()?,
+        ..Section::default()
     })
 }

@@ -3,23 +3,19 @@
 use axum::{Json, body::Bytes, extract::State};
 use kvfleet_api::backup::{NoteRequest, RESTORE_NOTE_BYTES, Transfer, TransferSelector, TransferSummary};
 
-use super::{
-    propose::{propose, require_level},
-    requests,
-};
+use super::{propose::propose, requests};
 use crate::{
     admin::{context::AdminContext, failure},
     protocol::{json, problem::Failure},
     runtime,
     state::{
-        Level, View,
+        View,
         transfers::{RestoreNote, TransferCommand},
     },
     storage::StoreError,
 };
 
 pub(super) async fn list(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Vec<Transfer>>, Failure> {
-    require_level(&member, Level::BACKUP).await?;
     let selector = requests::selector(&json::to_utf8(body)?)?;
     let view = member.group.read_barrier(member.deadline()).await?.view;
     let read = runtime::blocking(move || transfers(&view, &selector)).await;
@@ -47,7 +43,6 @@ fn transfers(view: &View, selector: &TransferSelector) -> Result<Vec<Transfer>, 
 }
 
 pub(super) async fn note(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Option<String>>, Failure> {
-    require_level(&member, Level::RESTORE_NOTES).await?;
     let NoteRequest { id, name, text, .. } = json::parse(&json::to_utf8(body)?)?;
     requests::check_names(&id, None)?;
     if let Some(text) = text {

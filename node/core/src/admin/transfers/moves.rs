@@ -10,21 +10,20 @@ use kvfleet_api::moves::{LoadRowsRequest, MAX_FREEZE_MS, MoveRequest, MoveState,
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
-    propose::{refused, require_level, submit},
+    propose::{refused, submit},
     requests::{check_names, split_number},
 };
 use crate::{
     admin::{context::AdminContext, copier::CopyClass, failure},
     protocol::{json, problem::Failure},
     state::{
-        ApplyError, Level, Refusal, Response, RowsCursor, TenantId,
+        ApplyError, Refusal, Response, RowsCursor, TenantId,
         codec::fields::{self, Message},
         transfers::{CarriedRows, TransferCommand, TransferName},
     },
 };
 
 pub(super) async fn list(State(member): State<AdminContext>) -> Result<Json<ShardMoves>, Failure> {
-    require_level(&member, Level::MOVES).await?;
     let point = member.group.read_barrier(member.deadline()).await?;
     Ok(Json(ShardMoves {
         shard: member.identity.shard,
@@ -35,7 +34,6 @@ pub(super) async fn list(State(member): State<AdminContext>) -> Result<Json<Shar
 }
 
 pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Result<Json<MoveState>, Failure> {
-    require_level(&member, Level::MOVES).await?;
     let MoveRequest { id, tenant, step } = json::parse(&json::to_utf8(body)?)?;
     check_names(&id, Some(&tenant))?;
     let name = TransferName { id, tenant };
@@ -53,7 +51,6 @@ pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Res
 }
 
 pub(super) async fn read_rows(State(member): State<AdminContext>, body: Bytes) -> Result<Json<RowsPage>, Failure> {
-    require_level(&member, Level::MOVES).await?;
     let RowsRequest {
         id,
         tenant,
@@ -87,7 +84,6 @@ pub(super) async fn load_rows(
     RawQuery(query): RawQuery,
     body: Bytes,
 ) -> Result<Json<MoveState>, Failure> {
-    require_level(&member, Level::MOVES).await?;
     let (_, number) = split_number(query.as_deref().unwrap_or_default())?;
     let LoadRowsRequest { storage_id, round, rows } = json::parse(&json::to_utf8(body)?)?;
     let storage_id = TenantId(storage_id);

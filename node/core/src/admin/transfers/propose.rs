@@ -12,21 +12,10 @@ use crate::{
     protocol::{json, problem::Failure},
     raft::ProposeError,
     state::{
-        Command, Level, Refusal, Response,
+        Command, Refusal, Response,
         transfers::{MAX_SOURCE_REVISION, MoveRefusal, TransferCommand, TransferRefusal},
     },
 };
-
-/// Fails with `not-yet-supported` below the feature level. This member may lag, so a low level is confirmed behind a read barrier.
-pub(super) async fn require_level(member: &AdminContext, needs: Level) -> Result<(), Failure> {
-    if member.views.latest().level() >= needs {
-        return Ok(());
-    }
-    match member.group.read_barrier(member.deadline()).await?.view.level() {
-        level if level < needs => Err(ProposeError::NotYetSupported { needs, level }.into()),
-        _ => Ok(()),
-    }
-}
 
 pub(super) async fn propose(member: &AdminContext, command: TransferCommand) -> Result<Vec<Transfer>, Failure> {
     match submit(member, command).await? {

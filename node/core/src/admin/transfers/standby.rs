@@ -6,23 +6,22 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
-use kvfleet_api::backup::{MAX_NOTE_BYTES, MAX_SEALS, SealRequest, StandbyRequest, StandbyState, StandbyStep};
+use kvfleet_api::backup::{MAX_NOTE_BYTES, MAX_SEALS, SealRequest, StandbyListing, StandbyRequest, StandbyStep};
 
 use super::{
-    propose::{propose, require_level},
+    propose::propose,
     requests::{check_names, new_tenant},
 };
 use crate::{
     admin::{context::AdminContext, copy},
     protocol::{json, problem::Failure},
     state::{
-        Level, TenantId, View, WorkLimit,
+        TenantId, View, WorkLimit,
         transfers::{MAX_SEALED_RANGES, StageSeal, TransferCommand, TransferName},
     },
 };
 
 pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Result<Response, Failure> {
-    require_level(&member, Level::STANDBY).await?;
     let StandbyRequest { id, step } = json::parse(&json::to_utf8(body)?)?;
     check_names(&id, None)?;
     let command = match step {
@@ -60,11 +59,11 @@ pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Res
     Ok(Json(propose(&member, command).await?).into_response())
 }
 
-fn describe(view: &View) -> StandbyState {
-    let listing = view.standby();
+fn describe(view: &View) -> StandbyListing {
+    let mut listing = view.standby();
     let stages = listing.stages.iter().map(|stage| stage.storage_id);
-    let atomic = stages.filter(|storage_id| view.has_queue(TenantId(*storage_id))).collect();
-    StandbyState::new(listing, atomic)
+    listing.atomic = stages.filter(|storage_id| view.has_queue(TenantId(*storage_id))).collect();
+    listing
 }
 
 /// Applies the sealed rounds of these stages. If the request is interrupted, the next seal or the commit applies the rest.

@@ -1,10 +1,6 @@
 //! The problems of account requests.
 
-use kvfleet_api::{
-    Code,
-    access::bounds,
-    error::{ExtendedCode, Outcome},
-};
+use kvfleet_api::{Code, access::bounds, error::Outcome};
 
 use crate::{
     app::principal::revoked,
@@ -17,7 +13,7 @@ use crate::{
 pub(super) fn refused(refusal: &AccountRefusal) -> Failure {
     let too_many = |kind: &str, limit: usize| {
         let detail = format!("the tenant has reached its limit of {limit} {kind}; delete some first");
-        Failure::extended(ExtendedCode::TOO_MANY_CREDENTIALS, detail).limit(limit as u64)
+        Failure::new(Code::TooManyCredentials, detail).limit(limit as u64)
     };
     match refusal {
         AccountRefusal::CredentialRevoked => revoked(),
@@ -27,10 +23,10 @@ pub(super) fn refused(refusal: &AccountRefusal) -> Failure {
         AccountRefusal::PasswordChanged => login_failed(),
         AccountRefusal::UserExists => {
             let detail = "the tenant already has a user with this name; choose another, or change that user with PATCH";
-            Failure::extended(ExtendedCode::USER_EXISTS, detail).pointer("/username")
+            Failure::new(Code::UserExists, detail).pointer("/username")
         }
-        AccountRefusal::UserNotFound => Failure::extended(
-            ExtendedCode::USER_NOT_FOUND,
+        AccountRefusal::UserNotFound => Failure::new(
+            Code::UserNotFound,
             "the tenant has no user with this name; GET its /users for the names",
         ),
         AccountRefusal::TooManyTokens => too_many("tokens", bounds::TOKENS),
@@ -40,7 +36,7 @@ pub(super) fn refused(refusal: &AccountRefusal) -> Failure {
 
 /// The one response to a wrong tenant, user or password.
 pub(super) fn login_failed() -> Failure {
-    Failure::extended(ExtendedCode::LOGIN_FAILED, "the tenant, the user name or the password is wrong")
+    Failure::new(Code::LoginFailed, "the tenant, the user name or the password is wrong")
 }
 
 pub(super) fn rate_limited() -> Failure {
@@ -55,8 +51,8 @@ pub(super) fn too_many_attempts() -> Failure {
 }
 
 pub(super) fn no_token_key() -> Failure {
-    let detail = "this member has no token.key yet. The operator adds it once every shard has feature level 5; without Kubernetes, run \
-                  `kvnode certs` on the TLS directory and give every member the same token.key";
+    let detail = "this member has no token.key yet. The operator adds it; without Kubernetes, run `kvnode certs` on the TLS directory \
+                  and give every member the same token.key";
     Failure::new(Code::NotYetSupported, detail).outcome(Outcome::NotApplied)
 }
 

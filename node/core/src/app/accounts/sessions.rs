@@ -24,9 +24,8 @@ impl App {
     /// Counts a login against the rate limit of its tenant, which need not exist. Call this before any other work for it.
     ///
     /// # Errors
-    /// `rate-limited`; `not-yet-supported` below the feature level.
+    /// `rate-limited`.
     pub fn count_login(&self, tenant: &str) -> Result<(), Failure> {
-        self.check_access_level()?;
         self.count_account_request(Bucket::Login(tenant.to_owned()))
     }
 

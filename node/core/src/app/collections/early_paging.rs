@@ -7,7 +7,7 @@ use crate::{
     app::{failure, service::App},
     protocol::problem::Failure,
     raft::ForwardCost,
-    state::{Command, Level, PagingEvent, Response, TenantId, View},
+    state::{Command, PagingEvent, Response, TenantId, View},
 };
 
 impl App {
@@ -44,8 +44,6 @@ impl App {
 }
 
 fn needs_read_recorded(view: &View, tenant: TenantId, now_ms: u64) -> bool {
-    let is_due = view
-        .tenant_by_id(tenant)
-        .is_some_and(|tenant| tenant.paging.needs_read_recorded(now_ms));
-    is_due && view.level() >= Level::EARLY_PAGING
+    view.tenant_by_id(tenant)
+        .is_some_and(|tenant| tenant.paging.needs_read_recorded(now_ms))
 }

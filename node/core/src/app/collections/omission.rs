@@ -1,6 +1,6 @@
 //! The errors for a paged collection that was read without its value.
 
-use kvfleet_api::{Code, error::ExtendedCode};
+use kvfleet_api::Code;
 use kvfleet_collections::{Error, Type, tree::damaged};
 
 use crate::{
@@ -20,7 +20,7 @@ pub fn require_value(key: &str, record: &Record) -> Result<(), Failure> {
                 paged.count,
                 paged.bytes,
             );
-            Err(Failure::extended(ExtendedCode::COLLECTION_TOO_LARGE, detail).limit(MAX_JOINED_BYTES))
+            Err(Failure::new(Code::CollectionTooLarge, detail).limit(MAX_JOINED_BYTES))
         }
     }
 }

@@ -4,7 +4,7 @@ use axum::{
     http::{HeaderValue, header},
     response::Response,
 };
-use kvfleet_api::{Code, error::ExtendedCode};
+use kvfleet_api::Code;
 
 use crate::{
     http::{request::context::RequestContext, response::body},
@@ -67,35 +67,21 @@ pages! {
     StaleTimestamp "stale-timestamp",
     TimestampInFuture "timestamp-in-future",
     TooManyFeeds "too-many-feeds",
-}
-
-/// The pages of [`ExtendedCode::ALL`], in the same order.
-const EXTENDED_PAGES: [&str; ExtendedCode::ALL.len()] = [
-    include_str!("../../../errors/login-failed.md"),
-    include_str!("../../../errors/too-many-credentials.md"),
-    include_str!("../../../errors/tls-required.md"),
-    include_str!("../../../errors/user-not-found.md"),
-    include_str!("../../../errors/user-exists.md"),
-    include_str!("../../../errors/collection-too-large.md"),
-];
-
-/// Returns every code with its status and its page.
-fn all_pages() -> impl Iterator<Item = (&'static str, u16, &'static str)> {
-    let extended = ExtendedCode::ALL.iter().zip(EXTENDED_PAGES);
-    let extended = extended.map(|(code, page)| (code.text, code.base.status(), page));
-    Code::ALL
-        .iter()
-        .map(|code| (code.as_str(), code.status(), page(*code)))
-        .chain(extended)
+    TooManyCredentials "too-many-credentials",
+    UserExists "user-exists",
+    UserNotFound "user-not-found",
+    LoginFailed "login-failed",
+    CollectionTooLarge "collection-too-large",
+    TlsRequired "tls-required",
 }
 
 pub(in crate::http) fn read(ctx: &RequestContext, code: &str) -> Result<Response, Failure> {
     ctx.query()?.finish()?;
-    let Some((_, _, page)) = all_pages().find(|(found, ..)| *found == code) else {
+    let Some(&found) = Code::ALL.iter().find(|found| found.as_str() == code) else {
         let detail = format!("there is no error code `{code}`; the code is the last segment of a problem's `type`");
         return Err(Failure::new(Code::RouteNotFound, detail));
     };
-    let mut response = body::with_type("text/markdown; charset=utf-8", page.into());
+    let mut response = body::with_type("text/markdown; charset=utf-8", page(found).into());
     response
         .headers_mut()
         .insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
@@ -108,9 +94,11 @@ mod tests {
 
     #[test]
     fn every_code_has_a_matching_page() {
-        for (code, status, page) in all_pages() {
+        for &code in Code::ALL {
+            let page = page(code);
+            let status = code.status();
             let first = page.lines().next().unwrap_or_default();
-            assert_eq!(first, format!("# {code}"), "the title");
+            assert_eq!(first, format!("# {}", code.as_str()), "the title");
             assert!(page.contains(&format!("Status {status}")), "{first}: the status");
             assert!(
                 page.contains("## What to do") && page.contains("```"),

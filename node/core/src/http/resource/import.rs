@@ -29,7 +29,7 @@ use crate::{
         response::body,
     },
     protocol::{json, problem::Failure},
-    state::{Level, OpOutcome, Operation, Refusal, TenantId, Write, WritePart, list_text_limit},
+    state::{OpOutcome, Operation, Refusal, TenantId, Write, WritePart, list_text_limit},
 };
 
 const MAX_BATCH_LINES: u64 = 500;
@@ -233,7 +233,7 @@ impl Import<'_> {
         if is_whole {
             self.collections.check_closed()?;
         }
-        if !is_whole || (CollectionLine::is_oversized(&parsed, line, limits) && self.app.latest_view().level() >= Level::PAGES) {
+        if !is_whole || CollectionLine::is_oversized(&parsed, line, limits) {
             return CollectionLine::parse(parsed, line, self.app.now_ms()).map(Some);
         }
         if line.len() as u64 > self.max_put_bytes {

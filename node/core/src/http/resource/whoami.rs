@@ -1,8 +1,7 @@
 //! `GET /api/v1/whoami`: validates the token, and returns its cluster, tenant, subject, permissions and expiry.
 
 use axum::response::Response;
-use kvfleet_api::{access::Permissions, token::Whoami};
-use serde::Serialize;
+use kvfleet_api::token::Whoami;
 
 use crate::{
     app::{Action, Keys, Verb},
@@ -13,15 +12,6 @@ use crate::{
     protocol::{problem::Failure, time},
     state::access::Scope,
 };
-
-#[derive(Serialize)]
-struct WhoamiBody {
-    #[serde(flatten)]
-    whoami: Whoami,
-    subject: String,
-    admin: bool,
-    rules: Vec<kvfleet_api::access::Rule>,
-}
 
 pub(in crate::http) async fn whoami(ctx: &mut RequestContext) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
@@ -35,16 +25,12 @@ pub(in crate::http) async fn whoami(ctx: &mut RequestContext) -> Result<Response
     let identity = ctx.port.app.admit(&principal, action, deadline).await?.identity()?;
     let scopes = [(Scope::Read, "read"), (Scope::Write, "write")].into_iter();
     let on_all_keys = scopes.filter(|(scope, _)| identity.permissions.allows(*scope, ""));
-    let Permissions { admin, rules, .. } = (&identity.permissions).into();
-    body::json(&WhoamiBody {
-        whoami: Whoami {
-            cluster: ctx.port.auth.cluster().to_owned(),
-            tenant: principal.claimed_name().to_owned(),
-            scope: on_all_keys.map(|(_, name)| name.to_owned()).collect(),
-            expires_at: identity.expires_at.map(|seconds| time::format(seconds.saturating_mul(1_000))),
-        },
+    body::json(&Whoami {
+        cluster: ctx.port.auth.cluster().to_owned(),
+        tenant: principal.claimed_name().to_owned(),
+        scope: on_all_keys.map(|(_, name)| name.to_owned()).collect(),
+        expires_at: identity.expires_at.map(|seconds| time::format(seconds.saturating_mul(1_000))),
         subject: identity.subject,
-        admin,
-        rules,
+        permissions: (&identity.permissions).into(),
     })
 }

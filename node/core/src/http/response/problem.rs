@@ -30,7 +30,7 @@ pub(in crate::http) fn render(ctx: &mut RequestContext, mut problem: Problem, pa
     add(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     match code {
         Code::TokenMissing => add(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"kvfleet\"")),
-        Code::TokenInvalid | Code::TokenExpired => {
+        Code::TokenInvalid | Code::TokenExpired | Code::LoginFailed => {
             let value = HeaderValue::from_static("Bearer realm=\"kvfleet\", error=\"invalid_token\"");
             add(header::WWW_AUTHENTICATE, value);
         }

@@ -105,21 +105,14 @@ async fn frame_from_another_shard_is_refused() {
         let refusal = PeerRefusal::OtherShard;
         assert_eq!(response, Err(CallError::Refused { target: LOCAL, refusal }), "{method:?}");
     }
-    assert_eq!(
-        member.levels_of(REMOTE),
-        None,
-        "the levels of another shard's member are not recorded"
-    );
+    assert_eq!(member.election_timeout_of(REMOTE), None, "another shard's member is not recorded");
     // A member of the same shard is served.
     let same_shard = net.member(REMOTE, 0).await;
     let peer = address_of(&member, LOCAL);
     let body = Bytes::from_static(b"v");
     let response = same_shard.call(&peer, Lane::Calls, RpcMethod::Vote, body, deadline()).await;
     assert_eq!(response.unwrap().as_ref(), b"v");
-    assert_eq!(
-        (member.levels_of(REMOTE), same_shard.levels_of(LOCAL)),
-        (Some(levels(2)), Some(levels(2)))
-    );
+    assert!(member.election_timeout_of(REMOTE).is_some() && same_shard.election_timeout_of(LOCAL).is_some());
 }
 
 #[tokio::test]
@@ -133,7 +126,7 @@ async fn identify_reports_a_shard_mismatch() {
     assert_eq!(error.to_string(), expected);
     let info = net.member(0x33, 3).await.identify(&address, deadline()).await.unwrap();
     assert_eq!((info.id, info.shard, info.blank), (REMOTE, 3, true));
-    assert_eq!(info.levels, levels(2));
+    assert_eq!(info.levels, levels(10));
 }
 
 #[tokio::test]
@@ -187,12 +180,16 @@ fn golden_frames_are_unchanged() {
         levels: levels(2),
         version: "1.2.3".to_owned(),
     };
-    let with_timeout = Hello {
-        election_timeout_ms: 900,
+    let hello = Hello {
+        levels: levels(7),
         ..hello_of(3, 3)
     };
+    let with_timeout = Hello {
+        election_timeout_ms: 900,
+        ..hello.clone()
+    };
     let mut samples = vec![
-        ("hello".to_owned(), hello_of(3, 3).encode()),
+        ("hello".to_owned(), hello.encode()),
         ("hello with an election timeout".to_owned(), with_timeout.encode()),
         ("identified".to_owned(), prost::Message::encode_to_vec(&info).into()),
         (

@@ -5,7 +5,10 @@ use prost::Message as _;
 use tokio::net::TcpSocket;
 
 use super::*;
-use crate::peer::{CallError, Lane, hello::Greeter};
+use crate::{
+    peer::{CallError, Lane, hello::Greeter},
+    state::Level,
+};
 
 async fn wait_for_refusals(member: &Transport, count: u64) {
     let until = deadline();
@@ -48,30 +51,69 @@ async fn without_a_common_format_the_connection_is_refused() {
 }
 
 #[tokio::test]
-async fn newest_common_format_is_used_and_levels_are_recorded() {
+async fn peer_below_the_floor_is_refused() {
     let (net, member) = member().await;
-    assert_eq!(member.levels_of(REMOTE), None);
+    let hello = |highest| {
+        let hello = Hello {
+            levels: levels(highest),
+            ..hello_of(3, 3)
+        };
+        hello.encode()
+    };
+
+    let mut conn = net.dial(&member).await;
+    conn.send(&hello(Level::FLOOR.0)).await;
+    conn.send_request(RpcMethod::Ping, 5).await;
+    conn.read_hello().await;
+    assert_eq!(conn.read_frame().await.0.kind, FrameKind::Response);
+
+    let below = hello(Level::FLOOR.0 - 1);
+    let mut conn = net.dial(&member).await;
+    conn.send(&below).await;
+    conn.read_hello().await;
+    wait_for_refusals(&member, 1).await;
+    assert!(conn.is_closed().await);
+
+    let (peer, mut accepted) = net.listen().await;
+    let fake_peer = tokio::spawn(async move {
+        let mut conn = accepted.recv().await.unwrap();
+        conn.send(&below).await;
+        conn.read_hello().await;
+        assert!(conn.is_closed().await);
+    });
+    let response = member.call(&peer, Lane::Calls, RpcMethod::Ping, Bytes::new(), deadline()).await;
+    let Err(CallError::Unreachable { reason, .. }) = response else {
+        panic!("{response:?}")
+    };
+    let expected = "member m22 (version 9.9.9) supports feature levels up to 9, and this release needs level 10: run release 0.7.0";
+    assert!(reason.contains(expected), "{reason}");
+    fake_peer.await.unwrap();
+}
+
+#[tokio::test]
+async fn newest_common_format_is_used_and_the_election_timeout_is_recorded() {
+    let (net, member) = member().await;
+    assert_eq!(member.election_timeout_of(REMOTE), None);
     let mut conn = net.dial(&member).await;
     let hello = conn.greet(1, 9).await;
-    assert_eq!((hello.sender, hello.shard, hello.levels), (LOCAL, 0, levels(2)));
+    assert_eq!((hello.sender, hello.shard, hello.levels), (LOCAL, 0, levels(10)));
     conn.send_request(RpcMethod::Ping, 5).await;
     let (response, _) = conn.read_frame().await;
     assert_eq!((response.format, response.kind, response.request_id), (3, FrameKind::Response, 5));
-    assert_eq!(member.levels_of(REMOTE), Some(levels(7)));
     // Like release 0.7.0, the scripted peer announces no election timeout.
     assert_eq!(member.election_timeout_of(REMOTE), Some(Duration::ZERO));
     assert_eq!(hello.election_timeout_ms, 900);
     // The peer reconnects with another version.
     let mut conn = net.dial(&member).await;
-    let older = Hello {
-        levels: levels(1),
+    let newer = Hello {
+        election_timeout_ms: 5,
         ..hello_of(3, 3)
     };
-    conn.send(&older.encode()).await;
+    conn.send(&newer.encode()).await;
     conn.send_request(RpcMethod::Ping, 6).await;
     conn.read_hello().await;
     conn.read_frame().await;
-    assert_eq!(member.levels_of(REMOTE), Some(levels(1)));
+    assert_eq!(member.election_timeout_of(REMOTE), Some(Duration::from_millis(5)));
     assert_eq!(member.refused_hellos(), 0);
 }
 
@@ -159,7 +201,7 @@ fn refusal_is_logged_once_per_member_until_it_changes() {
     for sender in 1..1_000 {
         is_logged(Hello { sender, ..hello_of(3, 3) });
     }
-    assert_eq!((greeter.levels_of(1), greeter.levels_of(999)), (None, Some(levels(7))));
+    assert!(greeter.election_timeout_of(1).is_none() && greeter.election_timeout_of(999).is_some());
 }
 
 #[test]
@@ -186,7 +228,7 @@ async fn call_by_stale_name(listening: u64) -> Result<Bytes, CallError> {
     let name = ServerName::try_from("member.kvfleet.invalid").unwrap();
     let mut conn = RawConnection::new(TlsConnector::from(net.tls().client()).connect(name, tcp).await.unwrap().into());
     conn.greet(3, 3).await;
-    while member.levels_of(REMOTE).is_none() {
+    while member.election_timeout_of(REMOTE).is_none() {
         tokio::task::yield_now().await;
     }
 

@@ -1,7 +1,6 @@
 //! Enforces a tenant's rate limit across members.
 //!
-//! A request is counted on the member that received it, and again on the leader, whose count therefore covers the whole tenant. Nothing is
-//! counted below the feature level that introduces rate limits, because only some members would count.
+//! A request is counted on the member that received it, and again on the leader, whose count therefore covers the whole tenant.
 
 use super::Core;
 use crate::{

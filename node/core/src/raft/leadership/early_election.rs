@@ -23,11 +23,8 @@ use crate::{
             types::{LogId, Types, Vote, vote},
         },
     },
-    state::Level,
 };
 
-/// A leader that supports this level serves lease reads for only half of the short lease. Earlier versions need the full lease.
-const SHORT_LEASE_LEVEL: Level = Level::BACKUP;
 /// Limit on pre-vote rounds after one loss. They span one lease, and so end at about the time that the election timer starts its own.
 const MAX_ROUNDS: u32 = 24;
 
@@ -41,10 +38,6 @@ impl<'a> EarlyVote<'a> {
     async fn acquire(core: &'a Core) -> Option<Self> {
         let leader = core.follower_lease.lost_leader().await?;
         if leader.lost_at.elapsed() < core.settings.short_lease() {
-            return None;
-        }
-        let levels = core.transport.levels_of(leader.vote.leader_id.voted_for)?;
-        if Level(levels.highest) < SHORT_LEASE_LEVEL {
             return None;
         }
         let state = core

@@ -25,7 +25,7 @@ use crate::{
         engine::encoding::{CheckpointsResponse, RpcBody},
         write::{forward_budget::ForwardCost, propose::WriteRouter},
     },
-    state::{Command, Level},
+    state::Command,
 };
 
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
@@ -161,9 +161,7 @@ impl DigestChecker {
 
     /// Proposes the correction, if this member leads. After a failure, the next comparison tries again.
     async fn correct(&self, scrub: FinishedScrub) {
-        let view = self.core.views.latest();
-        let is_due = view.level() >= Level::DIGEST_CORRECTION && view.digest_corrected_ms() == scrub.corrected_ms;
-        drop(view);
+        let is_due = self.core.views.peek().digest_corrected_ms() == scrub.corrected_ms;
         if !is_due || !self.core.leadership.borrow().is_leader {
             return;
         }

@@ -2,6 +2,9 @@
 //!
 //! Every member, including learners, is queried right before the raise. An earlier response does not count: the member may have been rolled
 //! back since, and cannot run at a level that it does not support. An unreachable member therefore holds the level.
+//!
+//! Below [`Level::FLOOR`], the leader asks nobody and ignores holds, because its members serve nothing there. The hello refuses every peer
+//! that could not follow. Such a member keeps its data, and catches up once it is upgraded.
 
 use std::{
     sync::{
@@ -22,7 +25,7 @@ use crate::{
         core::{Core, leader::Leadership},
         engine::types::{EntryData, LogId, members},
         membership::runner::ChangeRunner,
-        read::{linearizable::internal_read, point::ReadPoint},
+        read::{linearizable::internal_read, point::ReadPoint, readiness::check_floor},
     },
     state::{Command, Level, LevelSupport, Proposal},
 };
@@ -36,13 +39,17 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest wait of a starting member for the level, once it knows a leader. A member that is down may hold the level indefinitely.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// A starting member logs why it is below the floor after this time. An election and the raises usually take less.
+const FLOOR_WARNING_DELAY: Duration = Duration::from_secs(5);
+/// Pause after a raise below the floor has failed.
+const FLOOR_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Interval at which a starting member checks whether the level is held.
 const HOLD_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl From<LevelSupport> for FeatureLevels {
     fn from(LevelSupport { highest, hold }: LevelSupport) -> Self {
         FeatureLevels {
-            lowest: Level::FIRST.0,
+            lowest: Level::FLOOR.0,
             highest: highest.0,
             hold_level: hold,
         }
@@ -101,11 +108,17 @@ impl LevelRaiser {
         self.expects_settings.store(false, Ordering::Relaxed);
     }
 
-    /// Waits until this member has applied the highest level that it supports, the level is held, or [`SETTLE_TIMEOUT`] has passed.
+    /// Waits for the floor, without a time limit. Then waits until this member has applied the highest level that it supports, the level is
+    /// held, or [`SETTLE_TIMEOUT`] has passed.
     pub(crate) async fn settled(&self) {
-        let mut applied = self.core.views.subscribe();
+        tokio::select! {
+            biased;
+            () = self.reached(Level::FLOOR) => {}
+            () = self.warn_below_floor() => self.reached(Level::FLOOR).await,
+        }
+
         let mut leadership = self.core.leadership.subscribe();
-        let reached = async { while self.level() < self.core.faults.max_level && applied.changed().await.is_ok() {} };
+        let reached = self.reached(self.core.faults.max_level);
         let held = async {
             while !self.is_held().await {
                 tokio::time::sleep(HOLD_POLL_INTERVAL).await;
@@ -121,6 +134,23 @@ impl LevelRaiser {
             () = reached => {}
             () = held => {}
             () = timeout => tracing::warn!(feature_level = %self.level(), "the feature level has not risen in time; serving without the newer calls"),
+        }
+    }
+
+    /// Resolves once this member has applied `level`, or the state machine has stopped.
+    async fn reached(&self, level: Level) {
+        let mut applied = self.core.views.subscribe();
+        while self.level() < level && applied.changed().await.is_ok() {}
+    }
+
+    /// Resolves once it has logged why this member does not serve.
+    async fn warn_below_floor(&self) {
+        loop {
+            tokio::time::sleep(FLOOR_WARNING_DELAY).await;
+            if let Err(reason) = check_floor(&self.core) {
+                tracing::warn!(reason, "the member is not ready");
+                return;
+            }
         }
     }
 
@@ -157,13 +187,17 @@ impl LevelRaiser {
             else {
                 return;
             };
-            if self.core.views.peek().level() >= self.core.faults.max_level {
+            if self.level() < Level::FLOOR {
+                self.raise_to_floor().await;
+                continue;
+            }
+            if self.level() >= self.core.faults.max_level {
                 self.set_held_by(Vec::new());
                 let _ = leadership.changed().await;
                 continue;
             }
             if checked_term.replace(leader_state.term) == Some(leader_state.term) {
-                // No delay after a successful raise, so that a new group passes through all levels at once.
+                // No delay after a successful raise, because a release may add several levels.
                 if !raised {
                     tokio::time::sleep(CHECK_INTERVAL).await;
                 }
@@ -181,6 +215,18 @@ impl LevelRaiser {
                 CheckResult::Retry => {}
             }
         }
+    }
+
+    /// Writes one entry for each missing level. If this member's view lags, the entries for levels that are already reached change nothing.
+    async fn raise_to_floor(&self) {
+        let _guard = self.changes.level_lock.lock().await;
+        let from = self.level();
+        for level in from.next().0..=Level::FLOOR.0 {
+            if !matches!(self.write_level(Level(level)).await, CheckResult::Raised(_)) {
+                return tokio::time::sleep(FLOOR_RETRY_DELAY).await;
+            }
+        }
+        tracing::info!(%from, feature_level = %Level::FLOOR, "the feature level is raised to the lowest that this release serves");
     }
 
     async fn wait_for_settings(&self) {

@@ -36,6 +36,7 @@ use crate::{
         read::linearizable::internal_read,
     },
     runtime,
+    state::Level,
 };
 
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -292,7 +293,8 @@ impl ChangeRunner {
         let Ok(point) = internal_read(&self.core, Instant::now() + IDENTIFY_TIMEOUT).await else {
             return Ok(ChangeResponse::Retry);
         };
-        check::check_level(new, identity.levels, point.view.level())?;
+        // A level below the floor is about to be raised.
+        check::check_level(new, identity.levels, point.view.level().max(Level::FLOOR))?;
         self.commit(ChangeMembers::AddNodes(BTreeMap::from([(*id, new.into())]))).await
     }
 

@@ -5,6 +5,7 @@ use kvfleet_api::admin::Role;
 use super::{freshness::Freshness, leader_probe::LeaderProbe, point::local_read};
 use crate::raft::core::Core;
 use crate::raft::leadership::{disk_stall::SLOW_STALL, leader_health::LeaderHealth, status::GroupStatus};
+use crate::state::Level;
 
 /// A member with more committed but unapplied entries than this is not ready.
 const MAX_READY_LAG: u64 = 10_000;
@@ -16,6 +17,7 @@ pub(crate) fn readiness(core: &Core, health: &LeaderHealth, freshness: &Freshnes
     if let Some(stall) = health.disk.isolated(SLOW_STALL) {
         return Err(format!("{stall}; check the volume of this member"));
     }
+    check_floor(core)?;
     if !is_participating(core, health, freshness) {
         return Err("the member knows no leader, is not a voter, or is far behind".to_owned());
     }
@@ -23,6 +25,20 @@ pub(crate) fn readiness(core: &Core, health: &LeaderHealth, freshness: &Freshnes
         return Err("the member cannot connect to the leader's peer port; check DNS, firewalls and NetworkPolicies".to_owned());
     }
     Ok(())
+}
+
+/// Fails if this member is in a group, and has not applied [`Level::FLOOR`].
+pub(crate) fn check_floor(core: &Core) -> Result<(), String> {
+    let level = core.views.peek().level();
+    if level >= Level::FLOOR || GroupStatus::of(core).role.is_none() {
+        return Ok(());
+    }
+    Err(format!(
+        "the member is at feature level {level}, and serves only from level {}. The level rises once a member of this release leads. If \
+         other members run an earlier release: {}",
+        Level::FLOOR,
+        Level::floor_remedy()
+    ))
 }
 
 fn is_participating(core: &Core, health: &LeaderHealth, freshness: &Freshness) -> bool {

@@ -25,7 +25,7 @@ use crate::{
 
 /// If a bare majority has not responded after this long, the other voters are asked too.
 const HEDGE_DELAY: Duration = Duration::from_millis(1);
-/// No check is tried for this long after one has failed, for example because the followers run release 0.3.0.
+/// No check is tried for this long after one has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Default)]

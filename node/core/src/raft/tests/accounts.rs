@@ -4,21 +4,12 @@ use super::test_cluster::{TestCluster, deadline};
 use crate::{
     raft::{Group, ProposeError},
     state::{
-        Level, Response, TenantId,
+        Response, TenantId,
         accounts::{AccountChange, Proof, samples::*},
     },
 };
 
 const TENANT: TenantId = TenantId(1);
-
-async fn with_accounts() -> (TestCluster, usize, [usize; 2]) {
-    let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
-    for idx in cluster.running() {
-        let is_raised = |group: &Group| group.parts.core.views.latest().level() >= Level::ACCESS;
-        cluster.wait_for(idx, "at the access level", is_raised).await;
-    }
-    (cluster, leader, followers)
-}
 
 async fn change(group: &Group, change: AccountChange) -> Result<Response, ProposeError> {
     group.propose(command(TENANT, Proof::None, change), deadline()).await
@@ -26,7 +17,7 @@ async fn change(group: &Group, change: AccountChange) -> Result<Response, Propos
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_sweeps_expired_tokens_and_sessions_on_all_members() {
-    let (cluster, _, [follower, _]) = with_accounts().await;
+    let (cluster, _, [follower, _]) = TestCluster::with_stable_leader().await;
     let changes = [
         create_token(1, 1),
         create_user("ada", 2),
@@ -48,7 +39,7 @@ async fn leader_sweeps_expired_tokens_and_sessions_on_all_members() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_disks_reject_only_new_tokens_and_users() {
-    let (cluster, _, followers) = with_accounts().await;
+    let (cluster, _, followers) = TestCluster::with_stable_leader().await;
     let group = cluster.group(followers[0]);
     for next in [create_token(1, u64::MAX), create_token(2, u64::MAX), create_user("ada", 3)] {
         change(group, next).await.unwrap();

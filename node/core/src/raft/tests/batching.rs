@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     fixtures::new_put,
-    raft::{Group, pipeline_depth::MAX_SMALL_IN_FLIGHT},
-    state::{Command, Condition, Level, OpResponse, Operation, PutResult, Response, TenantId, Ttl},
+    raft::pipeline_depth::MAX_SMALL_IN_FLIGHT,
+    state::{Command, Condition, OpResponse, Operation, PutResult, Response, TenantId, Ttl},
 };
 
 /// A follower flushes each message before it responds, so one flush covers at most the messages in flight.
@@ -47,8 +47,6 @@ async fn max_batch_limits_entries_per_message() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batched_writes_each_get_their_own_response() {
     let (cluster, leader, _) = TestCluster::with_stable_leader().await;
-    let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::MULTI_WRITE;
-    cluster.wait_for(leader, "at a level that batches writes", has_level).await;
     let entries = || cluster.group(leader).status().last_log_index.unwrap();
     let before = entries();
     let writes = (0..400).map(|n| {

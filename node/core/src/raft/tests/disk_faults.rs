@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     raft::{Group, ProposeError},
-    state::{Command, DeleteResult, Exemption, Level, LongWriteStep, OpResponse, Response, Slice, Write},
+    state::{Command, DeleteResult, Exemption, LongWriteStep, OpResponse, Response, Slice, Write},
 };
 
 impl TestCluster {
@@ -153,8 +153,6 @@ async fn sealed_long_write_keeps_the_space_that_it_needs() {
     let group = cluster.group(leader);
     let Command::Write(write) = rewrite() else { unreachable!() };
     cluster.propose_until(leader, rewrite(), Result::is_ok).await;
-    let has_level = |group: &Group| group.local_read().is_ok_and(|point| point.view.level() >= Level::JOURNAL_SIZE);
-    cluster.wait_for(leader, "the feature level", has_level).await;
 
     // A short write of this size would fit, but not beside the journal.
     set_usable_space(&cluster, &[leader], 450_000);

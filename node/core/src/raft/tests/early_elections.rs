@@ -24,7 +24,7 @@ use crate::{
             types::{Types, log_id, vote},
         },
     },
-    state::{Level, LevelSupport},
+    state::LevelSupport,
 };
 
 /// Longer than the short lease and all pre-vote rounds.
@@ -303,26 +303,4 @@ async fn live_leader_stops_lease_reads_long_before_it_is_replaced() {
     let last = reads.filter(|(_, served)| *served).map(|(started, _)| started).max().unwrap();
     let served = last.saturating_duration_since(after_cut);
     assert!(served <= Duration::from_millis(150), "a read was served {served:?} after the cut");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leader_of_an_earlier_release_keeps_the_full_lease() {
-    let earlier = LevelSupport {
-        highest: Level::SHARDS,
-        hold: false,
-    };
-    let cluster = TestCluster::formed_with([earlier, LevelSupport::ALL, LevelSupport::ALL]).await;
-    let (leader, _) = settle(&cluster).await;
-    if leader != 0 {
-        let target = [cluster.members[0].id];
-        cluster.group(leader).transfer_leadership_to(&target, deadline()).await.unwrap();
-    }
-    assert_eq!(settle(&cluster).await.0, 0);
-    let term = cluster.group(0).status().term;
-    cluster.isolate(0);
-    sleep(CAMPAIGN).await;
-    assert_eq!([1, 2].map(|idx| cluster.group(idx).status().term), [term; 2]);
-    cluster.enable_election_timers(&[1, 2]);
-    let next = cluster.leader_of(&[1, 2]).await;
-    cluster.put(next, "k", "new").await;
 }

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     raft::Group,
-    state::{Capacity, Command, Level, Response, TenantId},
+    state::{Capacity, Command, Response, TenantId},
 };
 
 const TENANT: TenantId = TenantId(1);
@@ -20,8 +20,6 @@ async fn full_cache() -> (TestCluster, usize, [usize; 2]) {
     let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
     // A new leader would not know the reads that were reported to this one.
     cluster.disable_election_timers(&[0, 1, 2]);
-    let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::FULL_API;
-    cluster.wait_for(leader, "at a level that supports eviction", has_level).await;
     set_quota(cluster.group(leader), 2, 3).await;
     for key in ["a", "b", "c"] {
         cluster.group(leader).propose(put(key, "v"), deadline()).await.unwrap();

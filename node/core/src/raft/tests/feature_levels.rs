@@ -1,26 +1,24 @@
-//! Tests raising a group's feature level.
+//! Tests raising a group's feature level. A member that supports one level more stands in for the next release.
 
 use kvfleet_api::admin::Settings;
 
 use super::{
     assert_refused,
+    commands::put_tenant,
     snapshots::purge,
-    test_cluster::{TIMEOUT, TestCluster, deadline},
+    test_cluster::{ELECTION_TIMEOUT, STABLE_ELECTION_TIMEOUT, TIMEOUT, TestCluster, deadline},
 };
 use crate::{
-    raft::{Group, MemberChange, MembershipRefusal as Refusal, engine::types::EntryData},
+    raft::{Group, MemberChange, MembershipRefusal as Refusal, ProposeError, engine::types::EntryData},
     state::{Command, Level, LevelSupport, Proposal, Response},
 };
 
-const OLD_BINARY: LevelSupport = LevelSupport {
-    highest: Level::FIRST,
-    hold: false,
-};
-const HOLDING: LevelSupport = LevelSupport {
-    hold: true,
-    ..LevelSupport::ALL
-};
-const LEVEL_ERROR: &str = "this data is of feature level 2, this program knows up to 1: run kvnode of a version that knows level 2";
+const OLD: Level = Level::NEWEST;
+const NEW: Level = Level(OLD.0 + 1);
+const OLD_BINARY: LevelSupport = LevelSupport { highest: OLD, hold: false };
+const NEW_BINARY: LevelSupport = LevelSupport { highest: NEW, hold: false };
+const HOLDING: LevelSupport = LevelSupport { highest: NEW, hold: true };
+const LEVEL_ERROR: &str = "this data is of feature level 11, this program knows up to 10: run kvnode of a version that knows level 11";
 
 fn level(group: &Group) -> Level {
     group.parts.core.views.latest().level()
@@ -48,7 +46,7 @@ async fn wait_until_held(cluster: &TestCluster, reason: &str) {
     loop {
         let leader = cluster.leader().await;
         let held = cluster.group(leader).level_held_by();
-        assert!(level(cluster.group(leader)) <= Level(1), "the level rose although {reason}");
+        assert!(level(cluster.group(leader)) <= OLD, "the level rose although {reason}");
         if held == [reason] {
             return;
         }
@@ -71,8 +69,8 @@ async fn set_hold(cluster: &TestCluster, hold_level: bool) {
 }
 
 /// Raises the level without checking that the members support it.
-async fn force_raise(cluster: &TestCluster, leader: usize) {
-    let command = Command::RaiseLevel { level: Level(2) };
+async fn force_raise_to(cluster: &TestCluster, leader: usize, level: Level) {
+    let command = Command::RaiseLevel { level };
     let proposal = Proposal { time_ms: 1, command };
     let written = cluster
         .group(leader)
@@ -81,7 +79,7 @@ async fn force_raise(cluster: &TestCluster, leader: usize) {
         .raft
         .client_write(EntryData(proposal.encode()))
         .await;
-    assert_eq!(written.unwrap().data.0, [Response::Level(Level(2))]);
+    assert_eq!(written.unwrap().data.0, [Response::Level(level)]);
 }
 
 /// Returns the leader, after transferring leadership away from `other` if necessary.
@@ -97,60 +95,102 @@ async fn leader_other_than(cluster: &TestCluster, other: usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn new_group_reaches_the_floor_despite_holds_and_an_absent_member() {
+    let mut cluster = TestCluster::blank_with([HOLDING; 3], ELECTION_TIMEOUT).await;
+    cluster.stop(2).await;
+    cluster.group(0).initialize(cluster.addresses()).await.unwrap();
+
+    // This command arrives before the first raise, and waits for the floor.
+    set_hold(&cluster, false).await;
+    assert_eq!(level(cluster.group(0)), Level::FLOOR);
+
+    cluster.start_ready(2).await;
+    wait_for_level(&cluster, Level::FLOOR).await;
+}
+
+/// While the test holds its lock, the leader raises nothing, like one of the previous release whose level is held.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn member_below_the_floor_is_not_ready_and_proposes_nothing() {
+    let cluster = TestCluster::blank_with([OLD_BINARY; 3], STABLE_ELECTION_TIMEOUT).await;
+    cluster.disable_election_timers(&[1, 2]);
+    let lock = cluster.group(0).parts.changes.level_lock.lock().await;
+    cluster.group(0).initialize(cluster.addresses()).await.unwrap();
+    let follower = cluster.group(1);
+    cluster.wait_for(1, "led", |group| group.status().leader.is_some()).await;
+    let below = Level(Level::FLOOR.0 - 1);
+    for next in 2..=below.0 {
+        force_raise_to(&cluster, 0, Level(next)).await;
+    }
+    cluster
+        .wait_for(1, "one level below the floor", |group| level(group) == below)
+        .await;
+
+    let reason = follower.readiness().err().unwrap_or_default();
+    assert!(reason.contains("at feature level 9, and serves only from level 10"), "{reason}");
+    assert!(reason.contains("run release 0.7.0 on every member"), "{reason}");
+    let soon = tokio::time::Instant::now() + TIMEOUT / 100;
+    let refusal = ProposeError::NotYetSupported {
+        needs: Level::FLOOR,
+        level: below,
+    };
+    assert_eq!(follower.propose(put_tenant("t", 1), soon).await, Err(refusal));
+
+    drop(lock);
+    cluster.wait_for(1, "ready", Group::is_ready).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn level_rises_when_all_members_support_it() {
-    let mut cluster = TestCluster::stable_with([LevelSupport::ALL, LevelSupport::ALL, OLD_BINARY]).await;
+    let mut cluster = TestCluster::stable_with([NEW_BINARY, NEW_BINARY, OLD_BINARY]).await;
     leader_other_than(&cluster, 2).await;
-    wait_until_held(&cluster, "m3 supports up to level 1").await;
-    wait_for_level(&cluster, Level(1)).await;
-    restart(&mut cluster, 2, LevelSupport::ALL).await;
-    wait_for_level(&cluster, Level::NEWEST).await;
+    wait_until_held(&cluster, "m3 supports up to level 10").await;
+    wait_for_level(&cluster, OLD).await;
+    restart(&mut cluster, 2, NEW_BINARY).await;
+    wait_for_level(&cluster, NEW).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn voter_or_settings_hold_the_level() {
-    let mut cluster = TestCluster::formed_with([HOLDING, LevelSupport::ALL, LevelSupport::ALL]).await;
+    let mut cluster = TestCluster::formed_with([HOLDING, NEW_BINARY, NEW_BINARY]).await;
     wait_until_held(&cluster, "m1 was started with --hold-level").await;
     set_hold(&cluster, true).await;
-    restart(&mut cluster, 0, LevelSupport::ALL).await;
+    restart(&mut cluster, 0, NEW_BINARY).await;
     wait_until_held(&cluster, "the settings hold it (holdLevel)").await;
-    wait_for_level(&cluster, Level(1)).await;
+    wait_for_level(&cluster, OLD).await;
     set_hold(&cluster, false).await;
-    wait_for_level(&cluster, Level::NEWEST).await;
+    wait_for_level(&cluster, NEW).await;
 }
 
 /// The levels that a member reported before a rollback must not be reused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn rolled_back_member_is_queried_again() {
-    let mut cluster = TestCluster::formed_with([LevelSupport::ALL, HOLDING, LevelSupport::ALL]).await;
+    let mut cluster = TestCluster::formed_with([NEW_BINARY, HOLDING, NEW_BINARY]).await;
     // After this, the leader has seen every member support the next level.
     wait_until_held(&cluster, "m2 was started with --hold-level").await;
     leader_other_than(&cluster, 2).await;
     restart(&mut cluster, 2, OLD_BINARY).await;
     leader_other_than(&cluster, 2).await;
-    restart(&mut cluster, 1, LevelSupport::ALL).await;
+    restart(&mut cluster, 1, NEW_BINARY).await;
     leader_other_than(&cluster, 2).await;
-    wait_until_held(&cluster, "m3 supports up to level 1").await;
-    wait_for_level(&cluster, Level(1)).await;
+    wait_until_held(&cluster, "m3 supports up to level 10").await;
+    wait_for_level(&cluster, OLD).await;
     cluster.put(2, "k", "v").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn learner_that_lacks_the_level_is_refused() {
-    let mut cluster = TestCluster::formed(1).await;
-    wait_for_level(&cluster, Level::NEWEST).await;
+    let mut cluster = TestCluster::formed_with([NEW_BINARY]).await;
+    wait_for_level(&cluster, NEW).await;
     let idx = cluster.add_blank_with(OLD_BINARY).await;
     let result = cluster
         .group(0)
         .change_members(MemberChange::AddLearner(cluster.learner(idx)), deadline())
         .await;
-    let message = format!(
-        "supports levels 1 to 1: start it with a kvnode that supports level {}",
-        Level::NEWEST
-    );
-    assert_refused(result, Refusal::LevelUnknown, &[&message]);
+    let message = "supports levels 10 to 10: start it with a kvnode that supports level 11";
+    assert_refused(result, Refusal::LevelUnknown, &[message]);
     assert_eq!(cluster.group(0).status().members.len(), 1);
     cluster.stop(idx).await;
-    cluster.members[idx].levels = LevelSupport::ALL;
+    cluster.members[idx].levels = NEW_BINARY;
     cluster.start(idx).await;
     cluster.change(0, MemberChange::AddLearner(cluster.learner(idx))).await;
 }
@@ -162,10 +202,10 @@ async fn member_stops_when_group_exceeds_its_level() {
     let leader = leader_other_than(&cluster, 2).await;
     let revision = cluster.put(leader, "before", "v").await;
     cluster.group(2).wait_revision(revision, deadline()).await.unwrap();
-    force_raise(&cluster, leader).await;
+    force_raise_to(&cluster, leader, NEW).await;
     let reason = tokio::time::timeout(TIMEOUT, cluster.group(2).failed()).await.unwrap();
     assert_eq!(level_error(&cluster, 2).as_deref(), Some(LEVEL_ERROR), "{reason}");
-    assert_eq!(level(cluster.group(2)), Level(1));
+    assert_eq!(level(cluster.group(2)), OLD);
     cluster.put(leader, "meanwhile", "v").await;
     cluster.stop(2).await;
     match cluster.try_start(2).await {
@@ -176,9 +216,9 @@ async fn member_stops_when_group_exceeds_its_level() {
             cluster.stop(2).await;
         }
     }
-    cluster.members[2].levels = LevelSupport::ALL;
+    cluster.members[2].levels = NEW_BINARY;
     cluster.start(2).await;
-    wait_for_level(&cluster, Level(2)).await;
+    wait_for_level(&cluster, NEW).await;
     for key in ["before", "meanwhile"] {
         assert_eq!(cluster.get(2, key).await.as_deref(), Some("v"));
     }
@@ -189,17 +229,14 @@ async fn member_rejects_snapshot_of_unsupported_level() {
     let mut cluster = TestCluster::stable_with([HOLDING, HOLDING, OLD_BINARY]).await;
     let leader = leader_other_than(&cluster, 2).await;
     cluster.stop(2).await;
-    force_raise(&cluster, leader).await;
+    force_raise_to(&cluster, leader, NEW).await;
     cluster.put(leader, "k", "v").await;
     purge(cluster.group(leader)).await;
     cluster.start(2).await;
     let reason = tokio::time::timeout(TIMEOUT, cluster.group(2).failed()).await.unwrap();
     assert_eq!(reason, LEVEL_ERROR);
-    assert_eq!(
-        (level(cluster.group(2)), cluster.group(2).snapshot_counters().received),
-        (Level(1), 0)
-    );
-    restart(&mut cluster, 2, LevelSupport::ALL).await;
-    wait_for_level(&cluster, Level(2)).await;
+    assert_eq!((level(cluster.group(2)), cluster.group(2).snapshot_counters().received), (OLD, 0));
+    restart(&mut cluster, 2, NEW_BINARY).await;
+    wait_for_level(&cluster, NEW).await;
     assert_eq!(cluster.get(2, "k").await.as_deref(), Some("v"));
 }

@@ -124,7 +124,6 @@ async fn read_without_commit_notice(follower: &Group) -> ReadPoint {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn read_through_a_follower_needs_no_other_message() {
     let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
-    cluster.group(leader).level_settled().await;
     let rules = followers.map(|idx| filter(cluster.group(idx)));
     rules.iter().for_each(|rules| rules.lock().hides_commits = true);
     rules[0].lock().append_delay = Duration::from_millis(20);
@@ -180,7 +179,6 @@ async fn leader_asks_a_majority_for_an_earlier_release_a_learner_and_four_voters
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_that_has_voted_for_a_successor_reads_nothing_from_the_old_leader() {
     let (cluster, old, others) = TestCluster::with_leader().await;
-    cluster.group(old).level_settled().await;
     cluster.put(old, "k", "old").await;
     let rules = [0, 1, 2].map(|idx| filter(cluster.group(idx)));
     for idx in others {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     raft::Group,
-    state::{Command, Level, Response, TenantId, View, Write},
+    state::{Command, Response, TenantId, View, Write},
 };
 
 const TENANT: TenantId = TenantId(1);
@@ -31,7 +31,6 @@ async fn get_on_all(cluster: &TestCluster, key: &str) -> Vec<Option<String>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn deleted_range_is_absent_everywhere_and_later_writes_survive() {
     let (mut cluster, leader, [follower, other]) = TestCluster::with_leader().await;
-    wait_for_all(&cluster, "at the newest level", |view| view.level() == Level::NEWEST).await;
     let puts = (0..3_000).map(|n| put(&format!("a/{n:04}"), "old"));
     let write = Write {
         all_or_nothing: true,

@@ -13,7 +13,7 @@ use crate::{
     fixtures::request_rate,
     limits::rate::RateScope,
     raft::{Barrier, ForwardCost, Group, ProposeError, ReadError},
-    state::{Command, Level, Refusal, Response, TenantId},
+    state::{Command, Refusal, Response, TenantId},
 };
 
 const TENANT: TenantId = TenantId(1);
@@ -23,10 +23,6 @@ const LOW_RATE: RateLimit = request_rate(10, BURST);
 /// Forms a group whose tenant `t` has this rate limit. Also returns the leader.
 async fn cluster_with_limit(rate: RateLimit) -> (TestCluster, usize) {
     let (cluster, leader, _) = TestCluster::with_stable_leader().await;
-    for idx in 0..3 {
-        let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::FULL_API;
-        cluster.wait_for(idx, "at a level that enforces rate limits", has_level).await;
-    }
     let Command::PutTenant { name, mut config } = put_tenant("t", 2) else {
         unreachable!()
     };

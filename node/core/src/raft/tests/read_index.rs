@@ -21,7 +21,6 @@ use crate::{
 async fn entry_that_the_leader_has_not_applied_is_invisible_and_delays_no_read() {
     let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
     cluster.disable_election_timers(&[0, 1, 2]);
-    cluster.group(leader).level_settled().await;
     cluster.put(leader, "k", "old").await;
     let before = cluster.group(leader).status();
     // The followers are a quorum, but the leader applies only what it has on disk.

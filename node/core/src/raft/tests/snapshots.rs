@@ -13,7 +13,7 @@ use crate::{
         Group, MemberChange,
         engine::encoding::{RpcBody as _, SnapshotRequest, SnapshotResponse, SnapshotStep},
     },
-    state::{Level, snapshot::SnapshotStream},
+    state::snapshot::SnapshotStream,
 };
 
 /// Flushes the state and purges the log up to it. Returns the last purged index.
@@ -41,13 +41,11 @@ async fn wait_applied(cluster: &TestCluster, idx: usize, index: Option<u64>) {
         .await;
 }
 
-/// Waits until all members have applied the same entry, and the leader has no more feature level entries to add.
+/// Waits until all members have applied the same entry.
 pub(super) async fn wait_settled(cluster: &TestCluster) {
     let is_settled = |_: &Group| {
         let views = [0, 1, 2].map(|idx| cluster.group(idx).parts.core.views.latest());
-        views
-            .iter()
-            .all(|view| view.level() == Level::NEWEST && view.applied() == views[0].applied())
+        views.iter().all(|view| view.applied() == views[0].applied())
     };
     cluster.wait_for(0, "at the same entry as its peers", is_settled).await;
 }

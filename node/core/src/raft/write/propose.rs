@@ -26,7 +26,7 @@ use crate::{
         error::{MAX_COMMAND_BYTES, ProposeError},
         leadership::leader_health::LeaderHealth,
     },
-    state::{Command, Level, Refusal, Response},
+    state::{Command, Level, Refusal, Response, View},
 };
 
 pub(crate) struct WriteRouter {
@@ -85,7 +85,6 @@ impl WriteRouter {
         deadline: Instant,
     ) -> Result<Response, ProposeError> {
         let mut leadership = self.core.leadership.subscribe();
-        require_level(command.level(), self.core.views.peek().level())?;
         if let Some(prefetch) = self.prefetch(&command) {
             Box::pin(prefetch.wait(deadline)).await;
         }
@@ -100,6 +99,13 @@ impl WriteRouter {
             if cost.only_in_term.is_some_and(|term| current.own_term() != Some(term)) {
                 let outcome = Outcome::NotApplied;
                 return Err(ProposeError::NoLeader { outcome });
+            }
+            if current.leader.is_some() {
+                // The leader may have changed during the wait.
+                if self.wait_for_floor(deadline).await {
+                    continue;
+                }
+                self.require_level(&command)?;
             }
             let started = Instant::now();
             let attempt = match current.leader {
@@ -136,6 +142,27 @@ impl WriteRouter {
         }
     }
 
+    /// Waits while the level is below the floor, which a leader of this release is about to reach. Returns `true` only if it has waited, and
+    /// the level has reached the floor in time.
+    async fn wait_for_floor(&self, deadline: Instant) -> bool {
+        let views = &self.core.views;
+        let is_at_floor = |view: &View| view.level() >= Level::FLOOR;
+        if is_at_floor(&views.peek()) {
+            return false;
+        }
+        Box::pin(views.wait_until(is_at_floor, deadline)).await.is_some()
+    }
+
+    /// Checks that the group's feature level is high enough for a command.
+    fn require_level(&self, command: &Command) -> Result<(), ProposeError> {
+        let needs = command.level();
+        let level = self.core.views.peek().level();
+        if needs > level {
+            return Err(ProposeError::NotYetSupported { needs, level });
+        }
+        Ok(())
+    }
+
     /// Returns whether the long write that has refused a command has ended in time.
     async fn wait_for_unlock(&self, command: &Command, deadline: Instant) -> bool {
         if matches!(command, Command::LongWrite { .. }) {
@@ -161,6 +188,10 @@ impl WriteRouter {
         // Only the leader raises the level, after it has queried every member.
         if matches!(command, Command::RaiseLevel { .. }) {
             return ProposeAttempt::Done(Err(ProposeError::Failed("only the leader raises the level".to_owned())));
+        }
+        self.wait_for_floor(deadline).await;
+        if let Err(error) = self.require_level(&command) {
+            return ProposeAttempt::Done(Err(error));
         }
         if let Some(tenant) = prepared.payer() {
             self.core.scheduler.mark_active(tenant);
@@ -189,9 +220,6 @@ impl WriteRouter {
     }
 
     async fn propose_as_leader(&self, prepared: &PreparedCommand, command: &Command, deadline: Instant) -> ProposeAttempt {
-        if let Err(error) = require_level(command.level(), self.core.views.peek().level()) {
-            return ProposeAttempt::Done(Err(error));
-        }
         if let Some(rejection) = self.health.rejection(command, prepared.bytes().len()) {
             return rejection;
         }
@@ -292,12 +320,4 @@ impl WriteRouter {
             }
         }
     }
-}
-
-/// Checks that the group's feature level is high enough for a command.
-pub(super) fn require_level(needs: Level, level: Level) -> Result<(), ProposeError> {
-    if needs > level {
-        return Err(ProposeError::NotYetSupported { needs, level });
-    }
-    Ok(())
 }

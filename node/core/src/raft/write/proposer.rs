@@ -28,15 +28,13 @@ use crate::{
         error::ProposeError,
         pipeline_depth::MAX_SMALL_IN_FLIGHT,
     },
-    state::{DecodeError, Level},
+    state::DecodeError,
 };
 
 /// Limit on large entries in flight, and on light entries behind a bulk entry.
 const MAX_IN_FLIGHT: usize = 4;
 /// Entries that average at least this size are always pipelined, because the fixed cost of an entry is small beside that of their bytes.
 const LARGE_ENTRY_BYTES: usize = 256 << 10;
-/// Limit on entries in flight below the feature level that allows batching.
-const MAX_IN_FLIGHT_UNBATCHED: usize = 1024;
 /// Timer duration while there is no deadline to check.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
@@ -128,9 +126,7 @@ impl Proposer {
     }
 
     fn entry_limit(&self, is_throttled: bool) -> EntryLimit {
-        if !self.supports_batching() {
-            EntryLimit::OneCommand
-        } else if is_throttled {
+        if is_throttled {
             // All clients of an entry send their next requests at once, and light reads wait behind those.
             EntryLimit::Cost(RECORD_COST * self.core.scheduler.slice().rows / 2)
         } else if self.queue.is_shared() {
@@ -138,11 +134,6 @@ impl Proposer {
         } else {
             EntryLimit::Full
         }
-    }
-
-    /// Whether every member supports entries with several writes.
-    fn supports_batching(&self) -> bool {
-        self.core.views.peek().level() >= Level::MULTI_WRITE
     }
 
     /// Proposes one entry with the commands of `batch`.
@@ -200,9 +191,7 @@ impl Proposer {
     fn entry(&self, batch: &[QueuedCommand]) -> Result<Bytes, DecodeError> {
         let stamp_ms = self.core.transport.clock().timestamp();
         match batch {
-            [QueuedCommand { prepared, .. }] if prepared.shared_records().is_none() || !self.supports_batching() => {
-                prepared.encode_single(stamp_ms)
-            }
+            [QueuedCommand { prepared, .. }] if prepared.shared_records().is_none() => prepared.encode_single(stamp_ms),
             batch => Ok(prepared::encode_batch(stamp_ms, batch.iter().map(|queued| &queued.prepared))),
         }
     }
@@ -211,11 +200,10 @@ impl Proposer {
 impl InFlight {
     /// Whether another entry may be proposed, however few commands it has.
     pub(super) fn has_capacity(&self, limit: EntryLimit) -> bool {
-        match (self.active, limit) {
-            (0, _) => true,
-            (active, EntryLimit::OneCommand) => active < MAX_IN_FLIGHT_UNBATCHED,
+        match self.active {
+            0 => true,
             _ if self.has_reached(limit) => false,
-            (active, _) => active < MAX_IN_FLIGHT && self.active_bytes >= active * LARGE_ENTRY_BYTES,
+            active => active < MAX_IN_FLIGHT && self.active_bytes >= active * LARGE_ENTRY_BYTES,
         }
     }
 

@@ -62,8 +62,6 @@ type Flow = (Option<TenantId>, bool);
 /// The commands that one entry may contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntryLimit {
-    /// One, because the feature level allows no more.
-    OneCommand,
     /// Writes up to this estimated cost, or one write of any cost.
     Cost(Duration),
     /// As many writes as the limits on records and bytes allow.
@@ -341,7 +339,6 @@ impl Backlog {
 
     fn take_writes(&mut self, now: Instant, limit: EntryLimit, expired: &mut Vec<QueuedCommand>) -> Vec<QueuedCommand> {
         let max_cost = match limit {
-            EntryLimit::OneCommand => Duration::ZERO,
             EntryLimit::Cost(cost) => cost,
             EntryLimit::Full => Duration::MAX,
         };

@@ -9,7 +9,6 @@ use tokio::{sync::oneshot, time::Instant};
 use super::{
     in_flight::InFlight,
     prepared::PreparedCommand,
-    propose::require_level,
     queue::{EntryLimit, MAX_ENTRY_BYTES, MAX_ENTRY_RECORDS, Priority::Bulk, ProposalQueue, QueuedCommand},
 };
 use crate::{
@@ -20,7 +19,7 @@ use crate::{
         pipeline_depth::MAX_SMALL_IN_FLIGHT,
         tests::commands::{self, delete_op},
     },
-    state::{Command, Level, TenantId, WorkLimit, Write},
+    state::{Command, TenantId, WorkLimit, Write},
 };
 
 fn put(key: &str, bytes: usize) -> PreparedCommand {
@@ -84,14 +83,6 @@ async fn writes_are_batched_in_order_within_the_entry_limits() {
         "{} writes of {bytes} bytes",
         batch.len()
     );
-}
-
-#[tokio::test(start_paused = true)]
-async fn writes_are_not_batched_below_the_feature_level() {
-    let queue = ProposalQueue::new();
-    let _receivers = (push(&queue, put("a", 1)).await, push(&queue, put("b", 1)).await);
-    assert_eq!(queue.take(Bulk, Instant::now(), EntryLimit::OneCommand).len(), 1);
-    assert_eq!(queue.take(Bulk, Instant::now(), EntryLimit::OneCommand).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -299,13 +290,7 @@ async fn large_or_unbatched_entries_are_always_pipelined() {
     };
     assert!(in_flight.has_capacity(EntryLimit::Full));
     add(&mut in_flight, 100);
-    assert_eq!(
-        (
-            in_flight.has_capacity(EntryLimit::Full),
-            in_flight.has_capacity(EntryLimit::OneCommand)
-        ),
-        (false, true)
-    );
+    assert!(!in_flight.has_capacity(EntryLimit::Full));
     add(&mut in_flight, 1 << 20);
     assert!(in_flight.has_capacity(EntryLimit::Full));
     assert!(
@@ -315,11 +300,6 @@ async fn large_or_unbatched_entries_are_always_pipelined() {
     add(&mut in_flight, 1 << 20);
     add(&mut in_flight, 1 << 20);
     assert!(!in_flight.has_capacity(EntryLimit::Full), "four entries are in flight");
-    for _ in 4..1024 {
-        assert!(in_flight.has_capacity(EntryLimit::OneCommand));
-        add(&mut in_flight, 100);
-    }
-    assert!(!in_flight.has_capacity(EntryLimit::OneCommand));
     // Entries that may never be resolved do not count against the limit.
     let grace = Duration::from_secs(1);
     assert_eq!(in_flight.update_leadership(Leadership::NONE, grace), Some(Instant::now() + grace));
@@ -385,13 +365,6 @@ async fn proposer_is_woken_by_the_push_that_completes_its_batch() {
     assert_eq!([1, 2].map(|count| queue.has_at_least(Bulk, count)), [true, false]);
     queue.reject_all();
     assert!(!queue.has_at_least(Bulk, 1));
-}
-
-#[test]
-fn command_that_needs_a_higher_level_is_rejected() {
-    assert_eq!(require_level(Level(2), Level(2)), Ok(()));
-    let refused = require_level(Level(3), Level(2)).unwrap_err().to_string();
-    assert!(refused.contains("needs feature level 3, and the shard is at level 2"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]

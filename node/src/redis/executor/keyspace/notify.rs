@@ -2,9 +2,8 @@
 
 use std::collections::HashSet;
 
-use kvfleet_api::{Code, tenant::bounds};
+use kvfleet_api::tenant::bounds;
 use kvfleet_node_core::{app::Keys, protocol::problem::Failure};
-use kvfleet_node_state::state::Level;
 use kvfleet_redis::{
     command::Access,
     escape::redis_key,
@@ -41,10 +40,6 @@ impl Context<'_> {
         let flags = EventFlags::parse(letters).ok_or_else(|| Error::new(INVALID_FLAGS))?;
         self.access = Access::Write;
         self.admit(Keys::None)?;
-        if flags != self.events.flags && self.overlay.view.level() < Level::NOTIFICATIONS {
-            let detail = "keyspace notifications need feature level 8; finish the upgrade of the cluster";
-            return Err(Failure::new(Code::NotYetSupported, detail).into());
-        }
         self.overlay.needs_leader = true;
         self.events.flags = flags;
         Ok(())

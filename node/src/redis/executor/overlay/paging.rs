@@ -1,8 +1,6 @@
 //! Decides whether a collection is stored flat or in pages.
 
-use kvfleet_api::Code;
-use kvfleet_node_core::protocol::problem::Failure;
-use kvfleet_node_state::state::{Level, MAX_FLAT_ELEMENTS, MAX_INLINE_BYTES, Operation, Tenant};
+use kvfleet_node_state::state::{MAX_FLAT_ELEMENTS, MAX_INLINE_BYTES, Operation, Tenant};
 use kvfleet_redis::{
     collection::Collection,
     value::{Type, Value},
@@ -17,15 +15,14 @@ const MAX_FLAT_STREAM_BYTES: u64 = 16 << 10;
 #[derive(Clone, Copy)]
 pub(crate) struct Paging<'a> {
     pub(super) tenant: &'a Tenant,
-    pub(super) level: Level,
     /// The member's threshold for hashes, sets and sorted sets. It replaces early paging.
     pub(super) page_above: Option<u64>,
 }
 
 impl Paging<'_> {
-    /// Whether the member and the shard support early paging.
-    pub(crate) fn is_automatic(self) -> bool {
-        self.page_above.is_none() && self.level >= Level::EARLY_PAGING
+    /// Whether the member uses early paging.
+    fn is_automatic(self) -> bool {
+        self.page_above.is_none()
     }
 
     fn is_on(self) -> bool {
@@ -55,18 +52,11 @@ impl Paging<'_> {
     }
 
     /// Whether `collection`, the changed value of the entry, is written in pages.
-    pub(super) fn is_needed(self, entry: &Entry, collection: &Collection) -> Result<bool, Failure> {
-        let count = collection.len() as u64;
-        if self.level < Level::PAGES {
-            if count > MAX_FLAT_ELEMENTS {
-                return Err(too_large(format!("{MAX_FLAT_ELEMENTS} elements")));
-            }
-            return Ok(false);
-        }
+    pub(super) fn is_needed(self, entry: &Entry, collection: &Collection) -> bool {
         if collection.is_paged() {
             // A feed has the value of an inline record even if only its expiry changes, so such a small one does not stay paged.
             let is_small = collection.bytes() <= MAX_INLINE_BYTES as u64;
-            return Ok(!(self.must_become_flat(entry) || (is_small && self.is_paged_early(entry))));
+            return !(self.must_become_flat(entry) || (is_small && self.is_paged_early(entry)));
         }
 
         let limits = &self.tenant.config.limits;
@@ -76,11 +66,6 @@ impl Paging<'_> {
             _ if self.is_on() => (EARLY_PAGE_BYTES, MAX_FLAT_ELEMENTS),
             _ => (self.page_above.unwrap_or(self.tenant.max_flat_bytes()), MAX_FLAT_ELEMENTS),
         };
-        Ok(count > max_elements || collection.bytes() > max_bytes.min(limits.max_value_size))
+        collection.len() as u64 > max_elements || collection.bytes() > max_bytes.min(limits.max_value_size)
     }
-}
-
-pub(super) fn too_large(limit: String) -> Failure {
-    let detail = format!("the collection would exceed {limit}; larger ones need feature level 8, so finish the upgrade or remove elements");
-    Failure::new(Code::StorageQuotaExceeded, detail)
 }

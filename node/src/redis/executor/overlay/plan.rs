@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use kvfleet_api::{Code, record::Kind};
 use kvfleet_node_core::{app, protocol::problem::Failure};
 use kvfleet_node_state::state::{
-    Check, Condition, Delete, Level, MAX_INLINE_BYTES, OpOutcome, Operation, PageWrite, Paged, Put, PutPaged, Refusal, TenantId, Ttl,
-    Update, View, Write,
+    Check, Condition, Delete, MAX_INLINE_BYTES, OpOutcome, Operation, PageWrite, Paged, Put, PutPaged, Refusal, TenantId, Ttl, Update,
+    View, Write,
 };
 use kvfleet_redis::{
     collection::Changes,
@@ -15,10 +15,7 @@ use kvfleet_redis::{
     value::{Encoded, Value},
 };
 
-use super::{
-    Collections, DecodedCollection, Entry, Overlay, decoded_bytes,
-    paging::{Paging, too_large},
-};
+use super::{Collections, DecodedCollection, Entry, Overlay, decoded_bytes, paging::Paging};
 use crate::redis::outcome::over_limit;
 
 impl Overlay {
@@ -36,10 +33,8 @@ impl Overlay {
         let mut added_bytes = 0;
         let mut grown_keys = 0;
         let mut largest_growth = 0;
-        let level = self.view.level();
         let paging = Paging {
             tenant: &self.tenant,
-            level,
             page_above,
         };
         for (key, slot) in self.slots.sorted_mut() {
@@ -93,9 +88,6 @@ impl Overlay {
         if grown_keys > 1 && added_bytes > max_bytes && self.growth(&write).1 > max_bytes.cast_signed() {
             let unit = "bytes of new values and escaped elements besides its largest (spec.limits.maxBatchSize)";
             return Err(over_limit(limits.max_batch_size, unit, "raise that limit"));
-        }
-        if level < Level::LONG_WRITES {
-            check_one_entry(&write)?;
         }
         write.find_oversized(limits).map_or(Ok(write), |(_, refusal)| Err(refused(refusal)))
     }
@@ -195,25 +187,9 @@ impl Overlay {
     }
 }
 
-/// Refuses a write that exceeds the limits of one log entry.
-fn check_one_entry(write: &Write) -> Result<(), Failure> {
-    const REMEDY: &str = "finish the upgrade of the cluster to feature level 9";
-    let changed_pages = write.operations.iter().map(|change| match change {
-        Operation::PutPaged(put) if put.paged.id != 0 => put.pages.len(),
-        _ => 0,
-    });
-    if changed_pages.sum::<usize>() > Write::MAX_PAGES {
-        return Err(over_limit(Write::MAX_PAGES as u64, "changed pages of collections", REMEDY));
-    }
-    if !write.operations.is_empty() && write.checks.len() + write.operations.len() > Write::MAX_PARTS {
-        return Err(over_limit(Write::MAX_PARTS as u64, "keys that it reads or changes", REMEDY));
-    }
-    Ok(())
-}
-
 /// Refuses a change that shows the `stored` header to be wrong, and that would make more of the collection unreadable.
 ///
-/// Apply checks for reused pages too, but not at every feature level, and not if the same write renames the key.
+/// Apply checks for reused pages too, but not if the same write renames the key.
 fn check_header(view: &View, tenant: TenantId, stored: &Paged, put: &PutPaged) -> Result<(), Failure> {
     if put.paged.id != stored.id || put.pages.is_empty() {
         return Ok(());
@@ -259,7 +235,7 @@ impl Entry {
             Some(collection) if self.is_modified => collection,
             _ => return Ok(self.paged.map(|paged| (paged, Vec::new()))),
         };
-        if !paging.is_needed(self, collection)? {
+        if !paging.is_needed(self, collection) {
             return Ok(None);
         }
         let Changes { summary, is_new, pages } = collection.changes()?;
@@ -340,4 +316,9 @@ pub(crate) fn refused(refusal: Refusal) -> Failure {
         Refusal::ListTooLong { limit } => too_large(format!("{limit} elements (spec.limits.maxListLength)")),
         other => app::refused(other),
     }
+}
+
+fn too_large(limit: String) -> Failure {
+    let detail = format!("the collection would exceed {limit}; raise that limit or remove elements");
+    Failure::new(Code::StorageQuotaExceeded, detail)
 }

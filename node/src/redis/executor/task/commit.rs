@@ -7,7 +7,7 @@ use kvfleet_node_core::{
     app::{self, TenantLock, WriteOutcome},
     protocol::problem::Failure,
 };
-use kvfleet_node_state::state::{Exemption, Level, OpOutcome, Refusal, Write};
+use kvfleet_node_state::state::{Exemption, OpOutcome, Refusal, Write};
 use tokio::time::{Instant, sleep};
 
 use super::{Executor, MAX_UNITS, lacks_space};
@@ -50,7 +50,7 @@ impl Executor {
         let term = round.required_term();
         // A view behind a barrier has every revocation that was acknowledged before the commands arrived.
         let admitted_at = (basis == Basis::LatestView).then(|| round.overlay.view.revision());
-        let is_long = lock.is_some() || (round.overlay.view.level() >= Level::LONG_WRITES && app::is_long_write(&write));
+        let is_long = lock.is_some() || app::is_long_write(&write);
         let mut write = Arc::new(write);
         let started = Instant::now();
         // The write is proposed at most twice. If it is refused for lack of space, nothing was applied. It is then sent again if it
@@ -143,12 +143,8 @@ impl Executor {
         let is_disk_full = matches!(refused, Err(Failure(problem)) if problem.code == Code::InsufficientStorage);
         let may_shrink = round.draining.has_changed_collection || (round.units == 1 && !is_disk_full);
 
-        if round.overlay.view.level() < Level::PAGES {
-            Exemption::None
-        } else if may_shrink && round.overlay.adds_nothing(write) {
+        if may_shrink && round.overlay.adds_nothing(write) {
             Exemption::Shrinks
-        } else if round.draining.exemption() == Exemption::Records && round.overlay.view.level() < Level::LONG_WRITES {
-            Exemption::Drains
         } else {
             round.draining.exemption()
         }

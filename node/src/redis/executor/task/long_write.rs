@@ -10,7 +10,7 @@ use kvfleet_node_core::{
     app::{TenantLock, WriteOutcome},
     protocol::problem::Failure,
 };
-use kvfleet_node_state::state::{Level, Refusal, Write};
+use kvfleet_node_state::state::{Refusal, Write};
 use tokio::time::Instant;
 
 use super::{Executor, lacks_space};
@@ -60,7 +60,7 @@ impl Executor {
         let Some(queued) = self.backlog.queue.front_mut() else {
             return false;
         };
-        std::mem::replace(&mut queued.job.had_expiry_conflict, true) && view.level() >= Level::LONG_WRITES
+        std::mem::replace(&mut queued.job.had_expiry_conflict, true)
     }
 
     /// Runs and commits one round under the lock. The request timeout bounds its run, and each step of its write.

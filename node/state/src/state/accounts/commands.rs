@@ -122,7 +122,7 @@ pub(crate) fn sweep(batch: &mut Batch, tenant: TenantId) -> Result<Response, Sto
 /// one its own. A tenant that another Tenant object has adopted loses its accounts and its audit trail, unless a restore
 /// created it for that owner.
 pub(crate) fn tenant_stored(batch: &mut Batch, old: Option<&Tenant>, new: &Tenant) -> Result<(), StoreError> {
-    if batch.tables.level < Level::ACCESS {
+    if batch.tables.level < Level::AUDIT_TRAIL {
         return Ok(());
     }
     let operator = system_actor("operator");

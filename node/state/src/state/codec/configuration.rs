@@ -3,10 +3,7 @@
 use bytes::Bytes;
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
-    tenant::{
-        Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantState, TenantStatus, Weight,
-        bounds,
-    },
+    tenant::{Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantState, Weight, bounds},
     usage::Used,
 };
 use prost::encoding::WireType;
@@ -106,16 +103,6 @@ numbers!("access", Access { 1 = ReadWrite, 2 = ReadOnly, 3 = Suspended });
 numbers!("eviction", Eviction { 1 = Reject, 2 = LeastRecentlyUsed });
 
 numbers!("tenant state", TenantState { 1 = Active, 2 = Released });
-
-message!(TenantStatus {
-    1 = name,
-    2 = id,
-    3 = state,
-    4 = revision,
-    5 = config,
-    6 = credential_issued_at,
-    7 = usage,
-});
 
 message!(Used { 1 = storage, 2 = keys });
 

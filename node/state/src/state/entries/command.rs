@@ -5,9 +5,8 @@
 
 use bytes::Bytes;
 use kvfleet_api::{
-    access as api,
     admin::Settings,
-    tenant::{TenantConfig, TenantOptions, Weight},
+    tenant::{TenantConfig, TenantOptions, TenantRequest, Weight},
 };
 
 use super::{refusal::ApplyError, response::Response, shard, write::Write};
@@ -62,7 +61,7 @@ pub enum Command {
     Sweep { limit: WorkLimit },
     /// Removes elements of deleted lists, expired idempotency records and rows of deleted tenants. Proposed by the leader.
     Reap { limit: WorkLimit },
-    /// Creates a tenant or replaces its configuration.
+    /// Like `PutTenantAccess`, with the default credentials, weight and options.
     PutTenant { name: String, config: TenantConfig },
     /// Blocks access to a tenant and keeps its data. `uid` must match the stored one.
     ReleaseTenant { name: String, uid: String },
@@ -86,7 +85,7 @@ pub enum Command {
         /// Stops once this many bytes of rows have been read.
         bytes: u64,
     },
-    /// Raises the feature level by one. Proposed by the leader once every member supports the new level.
+    /// Raises the feature level by one. Proposed by the leader: up to the floor at once, and above it once every member supports the level.
     RaiseLevel { level: Level },
     /// Deletes all records of a tenant with a key prefix. They are hidden immediately; `ReapRange` removes them.
     DeleteRange {
@@ -115,7 +114,7 @@ pub enum Command {
     /// A command logged by release 0.1.0. It is applied by the rules of that release, so the outcome is the same on every member, whichever
     /// release applied it. Only log migration writes it; it is never proposed.
     Converted(Box<Command>),
-    /// Like `PutTenant`, for a tenant whose declared credentials, weight or options are not the default.
+    /// Creates a tenant or replaces its configuration.
     PutTenantAccess {
         name: String,
         config: TenantConfig,
@@ -147,39 +146,28 @@ impl Command {
     /// Returns the required feature level. Below it a member may not support the command, so it must not be proposed.
     pub fn level(&self) -> Level {
         match self {
-            Command::Write(write) => write.level(),
-            Command::ReapPages { .. } => Level::PAGES,
-            Command::LongWrite { .. } => Level::LONG_WRITES,
-            Command::Paging { .. } => Level::EARLY_PAGING,
-            Command::PutTenantAccess { options, .. } if !options.is_default() => Level::OPTIONS,
-            Command::Transfer(command) if command.has_options() => Level::OPTIONS,
-            Command::CorrectDigest { .. } => Level::DIGEST_CORRECTION,
-            Command::Transfer(TransferCommand::ApplyQueued { .. }) => Level::QUEUED_ROUNDS,
-            Command::Transfer(TransferCommand::Note(_)) => Level::RESTORE_NOTES,
-            Command::Transfer(command) if command.is_standby() => Level::STANDBY,
-            Command::Transfer(command) if command.has_notifications() => Level::NOTIFICATIONS,
-            Command::Transfer(command) if command.has_pages() => Level::PAGES,
-            Command::Transfer(command) if command.has_passwords() => Level::PASSWORDS,
-            Command::PutTenantAccess { access, .. } if access.has_passwords() => Level::PASSWORDS,
-            Command::Transfer(TransferCommand::Commit(commit)) if commit.has_several_claims() => Level::CLAIMS,
-            Command::Transfer(command) if command.is_numbered() => Level::NUMBERED_LOADS,
-            Command::Transfer(command) if command.is_move() => Level::MOVES,
-            Command::Transfer(_) => Level::BACKUP,
-            Command::PutTenantAccess { access, .. } if access.has_several_claims() => Level::CLAIMS,
-            Command::PutTenantAccess { weight, .. } if !weight.is_default() => Level::WEIGHT,
-            Command::PutTenantAccess { .. } | Command::Account(_) | Command::SweepAccounts { .. } => Level::ACCESS,
-            Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::FULL_API,
-            Command::PutTenant { config, .. } if config.previous_credential_issued_at.is_some() => Level::SHARDS,
-            Command::PutTenant { config, .. } => tenants::commands::level(&config.limits),
-            Command::Sweep { .. }
-            | Command::SweepTenant { .. }
+            Command::Write(_)
+            | Command::Sweep { .. }
             | Command::Reap { .. }
+            | Command::PutTenant { .. }
             | Command::ReleaseTenant { .. }
             | Command::DeleteTenant { .. }
             | Command::PutSettings(_)
             | Command::SpendToken { .. }
+            | Command::SweepTenant { .. }
+            | Command::RaiseLevel { .. }
+            | Command::DeleteRange { .. }
+            | Command::ReapRange { .. }
+            | Command::ReapTombstones { .. }
             | Command::Converted(_)
-            | Command::RaiseLevel { .. } => Level::FIRST,
+            | Command::PutTenantAccess { .. }
+            | Command::Account(_)
+            | Command::SweepAccounts { .. }
+            | Command::Transfer(_)
+            | Command::ReapPages { .. }
+            | Command::CorrectDigest { .. }
+            | Command::LongWrite { .. }
+            | Command::Paging { .. } => Level::FLOOR,
         }
     }
 }
@@ -210,17 +198,14 @@ choice!("command", Command {
 });
 
 impl Command {
-    /// Builds the command with the lowest feature level that stores this tenant.
-    pub fn put_tenant(name: String, config: TenantConfig, extras: &api::TenantExtras) -> Self {
-        if extras.is_default() {
-            return Command::PutTenant { name, config };
-        }
+    /// Builds the command that stores this tenant.
+    pub fn put_tenant(name: String, request: TenantRequest) -> Self {
         Command::PutTenantAccess {
             name,
-            config,
-            access: Box::new((&extras.access).into()),
-            weight: extras.weight,
-            options: extras.options,
+            config: request.config,
+            access: Box::new((&request.access).into()),
+            weight: request.weight,
+            options: request.options,
         }
     }
 

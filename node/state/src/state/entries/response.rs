@@ -2,11 +2,10 @@
 
 use bytes::Bytes;
 use kvfleet_api::{
-    access::TenantReport,
     admin::SettingsStatus,
     backup::Transfer,
     moves::{Departure, MoveState, Origin},
-    tenant::{TenantOptions, TenantStatus, Weight},
+    tenant::{TenantOptions, TenantReport, Weight},
 };
 
 use super::refusal::Refusal;
@@ -16,6 +15,7 @@ use crate::state::codec::{DecodeError, fields, numbered::choice};
 use crate::state::level::Level;
 use crate::state::operation::OpResponse;
 use crate::state::rows::ranges::RangeProgress;
+use crate::state::tenants::TenantStatus;
 
 /// The response to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,7 +127,7 @@ impl Response {
     /// Returns the tenant that the response describes, or `None` for any other response.
     pub fn tenant_report(&self) -> Option<TenantReport> {
         match self {
-            Response::Tenant(status) => Some(TenantStatus::clone(status).into()),
+            Response::Tenant(status) => Some(TenantAccess::default().report(TenantStatus::clone(status), Weight::DEFAULT)),
             Response::TenantWithAccess {
                 status,
                 access,

@@ -12,8 +12,7 @@ use crate::state::batch::Batch;
 use crate::state::level::Level;
 use crate::state::rows::{keys, meta};
 
-/// Resets the fields that need [`Level::FULL_API`]. Members of an earlier release omit them from their rows, and all members must store the
-/// same row.
+/// Resets the fields that the row omits below [`Level::RETENTION_SETTINGS`].
 fn without_new_fields(settings: Settings) -> Settings {
     let defaults = Settings::default();
     Settings {
@@ -27,7 +26,7 @@ fn without_new_fields(settings: Settings) -> Settings {
 
 /// Stores the settings and returns those in effect. The generation must not decrease. Identical settings change nothing.
 pub(crate) fn put_settings(batch: &mut Batch, settings: Settings) -> Result<Response, Refusal> {
-    let settings = if batch.tables.level < Level::FULL_API {
+    let settings = if batch.tables.level < Level::RETENTION_SETTINGS {
         without_new_fields(settings)
     } else {
         settings

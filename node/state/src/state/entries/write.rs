@@ -15,7 +15,6 @@ use super::{
 };
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
-use crate::state::level::Level;
 use crate::state::operation::{
     Operation,
     checks::{self, Condition},
@@ -151,24 +150,6 @@ impl Write {
     /// Whether the write may add data. Such writes are refused while the disks are full.
     pub fn may_grow(&self) -> bool {
         self.exemption != Exemption::Shrinks && self.all_operations().any(Operation::may_grow)
-    }
-
-    /// Returns the required feature level.
-    pub fn level(&self) -> Level {
-        let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
-        if self.needs_early_paging {
-            Level::EARLY_PAGING
-        } else if self.exemption == Exemption::Records {
-            Level::LONG_WRITES
-        } else if self.exemption != Exemption::None {
-            required.max(Level::PAGES)
-        } else if self.notifications.is_some() {
-            required.max(Level::NOTIFICATIONS)
-        } else if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
-            required.max(Level::FULL_API)
-        } else {
-            required
-        }
     }
 
     /// Refuses a write that pages a medium collection, if a reader of the feed has ended early paging since the write was computed.

@@ -223,7 +223,7 @@ impl<'t> KeySlot<'t> {
     ) -> Result<Header, ApplyError> {
         let PagedEdit { mut paged, pages, growth } = edit;
         let old = self.live().and_then(|live| live.paged()).filter(|old| old.id == paged.id);
-        // Below this level, all members trust the header. One that looked the pages up would compute another digest than release 0.5.0.
+        // Entries below this level trust the header. A lookup of the pages would change the digest of a replayed log.
         if batch.tables.level >= Level::CHECKED_PAGES
             && let Some(old) = old
             && batch.reuses_page(self.tenant.id, old, &pages)?

@@ -1,6 +1,6 @@
 //! Creates, updates, releases and deletes tenants. This is the only way in which their configuration reaches the members.
 
-use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantState, Weight};
+use kvfleet_api::tenant::{TenantConfig, TenantOptions, TenantState, Weight};
 
 use crate::state::access::TenantAccess;
 use crate::state::accounts;
@@ -9,50 +9,8 @@ use crate::state::entries::{
     refusal::{ApplyError, Refusal},
     response::Response,
 };
-use crate::state::level::Level;
 use crate::state::tenants::{Restored, Tenant, TenantId};
 use crate::storage::StoreError;
-
-/// Returns the feature level that these limits require. A binary would omit fields that it does not know from the tenant's row. Default
-/// values are never written, so they are safe at any level.
-pub(crate) fn level(limits: &TenantLimits) -> Level {
-    let mut baseline = first_level_limits(limits);
-    // The default rate limit is written to the row, but every release with feature levels writes that field.
-    if limits.rate_limit == RateLimit::HIGHEST {
-        baseline.rate_limit = RateLimit::HIGHEST;
-    }
-    if *limits == baseline { Level::FIRST } else { Level::FULL_API }
-}
-
-/// Reduces limits to those that every leader accepts at the first level. The remaining fields get the values that a row omits.
-pub fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
-    let TenantLimits {
-        max_list_length,
-        max_batch_size,
-        max_batch_operations,
-        eviction,
-        max_feeds,
-        ..
-    } = TenantLimits::default();
-    TenantLimits {
-        max_list_length,
-        max_batch_size,
-        max_batch_operations,
-        rate_limit: RateLimit::DEFAULT_0_2,
-        eviction,
-        max_feeds,
-        ..limits.clone()
-    }
-}
-
-/// Lowers the operations of a batch to at most the default of a cluster without the Redis port.
-pub fn without_raised_batch_limits(limits: &TenantLimits) -> TenantLimits {
-    let defaults = TenantLimits::default();
-    TenantLimits {
-        max_batch_operations: limits.max_batch_operations.min(defaults.max_batch_operations),
-        ..limits.clone()
-    }
-}
 
 /// Creates the tenant or replaces its configuration, subject to [`check_supersedes`]. An identical configuration changes nothing.
 pub(crate) fn put(

@@ -13,7 +13,7 @@ use crate::state::access::TenantAccess;
 use crate::state::accounts::User;
 use crate::state::codec::numbered::{choice, message};
 use crate::state::maintenance::WorkLimit;
-use crate::state::rows::{pages::is_internal_key, record::Header};
+use crate::state::rows::record::Header;
 use crate::state::tenants::TenantId;
 
 pub use super::name::TransferName;
@@ -94,49 +94,6 @@ pub enum TransferCommand {
 }
 
 impl TransferCommand {
-    pub fn is_standby(&self) -> bool {
-        matches!(self, Self::Seal { .. } | Self::CommitSealed { .. } | Self::DropSealed { .. })
-    }
-
-    pub fn is_move(&self) -> bool {
-        matches!(self, Self::Move { .. } | Self::Replace { .. } | Self::LoadRows { .. })
-    }
-
-    pub fn is_numbered(&self) -> bool {
-        matches!(self, Self::Replace { number: Some(_), .. } | Self::LoadRows { number: Some(_), .. })
-    }
-
-    /// Whether it carries a grant with a password.
-    pub fn has_passwords(&self) -> bool {
-        match self {
-            Self::Commit(commit) => matches!(&commit.target, Target::Missing(tenant) if tenant.access.has_passwords()),
-            Self::LoadRows { rows, .. } => rows.seal.as_ref().is_some_and(|seal| seal.tenant.access.has_passwords()),
-            _ => false,
-        }
-    }
-
-    pub fn has_notifications(&self) -> bool {
-        match self {
-            Self::Commit(commit) => commit.notifications != EventFlags::NONE,
-            Self::LoadRows { rows, .. } => rows.seal.as_ref().is_some_and(|seal| seal.tenant.notifications != EventFlags::NONE),
-            _ => false,
-        }
-    }
-
-    /// Whether it moves a tenant whose options are not the default.
-    pub fn has_options(&self) -> bool {
-        matches!(self, Self::LoadRows { rows, .. } if rows.seal.as_ref().is_some_and(|seal| !seal.tenant.options.is_default()))
-    }
-
-    /// Whether it loads a part of a paged collection.
-    pub fn has_pages(&self) -> bool {
-        let (Self::Load { entries, .. } | Self::Replace { entries, .. }) = self else {
-            return false;
-        };
-        let is_owner = |row: &LoadedRow| matches!(row, LoadedRow::Record { header, .. } if header.paged().is_some());
-        entries.iter().any(|entry| is_internal_key(&entry.key) || is_owner(&entry.row))
-    }
-
     pub fn is_load(&self) -> bool {
         matches!(self, Self::Load { .. } | Self::Replace { .. } | Self::LoadRows { .. })
     }
@@ -266,13 +223,6 @@ pub struct Commit {
 }
 
 message!(Commit { 1 = name, 2 = storage_id, 3 = newest_revision, 4 = target, 5 = summary, 6 = notifications or EventFlags::NONE });
-
-impl Commit {
-    /// Whether it creates a grant that requires several claims.
-    pub fn has_several_claims(&self) -> bool {
-        matches!(&self.target, Target::Missing(tenant) if tenant.access.has_several_claims())
-    }
-}
 
 /// The tenant that a commit expects.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -47,7 +47,7 @@ pub(super) struct Shard {
 impl Shard {
     pub(super) fn new(history: HistoryLimits) -> Self {
         let mut shard = Shard::open(tempfile::tempdir().unwrap(), history, 1_700_000_000_000);
-        shard.run_batch((2..=Level::PAGES.0).map(|level| (0, Command::RaiseLevel { level: Level(level) })));
+        shard.run_batch((2..=Level::FLOOR.0).map(|level| (0, Command::RaiseLevel { level: Level(level) })));
         shard
     }
 

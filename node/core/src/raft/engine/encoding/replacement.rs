@@ -127,8 +127,7 @@ impl JoinMessage {
 
     pub(crate) fn into_request(self) -> WireResult<JoinRequest> {
         Ok(JoinRequest {
-            // An earlier release omits an empty token.
-            credential: self.credential.unwrap_or_else(|| JoinCredential::Token(String::new())),
+            credential: self.credential.ok_or(WireError::Missing { field: "credential" })?,
             member: self.member.ok_or(WireError::Missing { field: "member" })?.into_address(true),
         })
     }

@@ -120,7 +120,7 @@ impl ReplyCodec for SnapshotResponse {
 pub(crate) struct CheckpointsResponse {
     #[prost(message, repeated, tag = "1")]
     checkpoints: Vec<CheckpointField>,
-    /// Absent before the first scrub, and up to release 0.5.0.
+    /// Absent before the first scrub.
     #[prost(message, optional, tag = "2")]
     scrub: Option<ScrubField>,
 }

@@ -521,13 +521,16 @@ mod tests {
 
     #[test]
     fn account_examples_match_the_wire_types() {
-        use crate::account::{AuditEntry, Caller, CreatedToken, Listing, Login, SessionTokens, TokenInfo, UserInfo};
+        use crate::{
+            account::{AuditEntry, CreatedToken, Listing, Login, SessionTokens, TokenInfo, UserInfo},
+            token::Whoami,
+        };
 
         fn check<T: serde::Serialize + serde::de::DeserializeOwned>(schema: &str) {
             let parsed: T = serde_json::from_value(example(schema)).unwrap();
             assert_eq!(json!(parsed), example(schema), "{schema}");
         }
-        check::<Caller>("Whoami");
+        check::<Whoami>("Whoami");
         check::<CreatedToken>("CreatedToken");
         check::<Listing<TokenInfo>>("TokenPage");
         check::<Listing<UserInfo>>("UserPage");

@@ -41,3 +41,11 @@ file: clients/rust/src/data/export_lines.rs
 find: self.sent == Some(self.received)
 replace: self.sent >= Some(self.received)
 check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::export_lines"]
+---
+name: rust-import-drops-the-timestamp
+proves: a record that the Rust client copies keeps its timestamp
+file: clients/rust/src/data/scan.rs
+find: "timestamp: wire.timestamp,"
+replace: "timestamp: wire.timestamp.filter(String::is_empty),"
+prepare: [[make, programs]]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, conformance, --, "results::record_from_an_export"]

@@ -96,7 +96,7 @@ pub(super) fn example(schema: &str) -> Value {
     match schema {
         "Whoami" => json!({
             "cluster": "7b0c5a1e-0b7d-4f5c-9d3b-2f6f6c0f7a11", "tenant": "acme", "scope": ["read", "write"], "subject": "tenant",
-            "rules": [{"scopes": ["read", "write"], "prefix": ""}],
+            "admin": false, "rules": [{"scopes": ["read", "write"], "prefix": ""}],
         }),
         "NewToken" => json!({"name": "checkout", "rules": rules, "ttl": "24h"}),
         "CreatedToken" => {

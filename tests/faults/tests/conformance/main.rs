@@ -9,6 +9,7 @@
 mod arguments;
 mod calls;
 mod locks;
+mod results;
 mod runner;
 mod watches;
 

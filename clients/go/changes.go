@@ -130,7 +130,7 @@ func (r *changeReader) scan(ctx context.Context, yield func([]Change, error) boo
 
 		var puts []Change
 		for _, record := range page.Records {
-			if !r.covers(record.Key) {
+			if r.isExact && record.Key != r.filter {
 				continue
 			}
 			if record.Revision > r.through {

@@ -1,4 +1,4 @@
-// Package kvfleet is a client for the REST API of kvfleet. It needs only the standard library, and members of release 0.6.0 or later.
+// Package kvfleet is a client for the REST API of kvfleet. It needs only the standard library, and members of release 0.7.0 or later.
 //
 // Create one [Client] for each tenant with [FromSecret], [FromEnv] or [New], and share it between goroutines.
 //

@@ -15,8 +15,6 @@ type feed struct {
 	// filter is a prefix, or a whole key if isExact is set.
 	filter  string
 	isExact bool
-	// lacksKeyParameter is set after a member of release 0.6.0 has rejected key=. The feed then asks for the prefix, and drops other keys.
-	lacksKeyParameter bool
 	// through is the revision up to which the feed has returned all changes.
 	through uint64
 }
@@ -50,7 +48,7 @@ func (f *feed) poll(ctx context.Context) (changes []Change, err error) {
 
 func (f *feed) request() *request {
 	r := newRead(http.MethodGet, "changes")
-	if f.isExact && !f.lacksKeyParameter {
+	if f.isExact {
 		r.query.Set("key", f.filter)
 	} else {
 		r.query.Set("prefix", f.filter)
@@ -58,18 +56,8 @@ func (f *feed) request() *request {
 	return r
 }
 
-func (f *feed) covers(key string) bool {
-	return !f.isExact || key == f.filter
-}
-
 func (f *feed) fetch(ctx context.Context, r *request, limits timeouts) ([]Change, error) {
 	resp, err := f.client.attempt(ctx, r, limits)
-	if rejectsParameter(err, "key") {
-		f.lacksKeyParameter = true
-		r.query.Del("key")
-		r.query.Set("prefix", f.filter)
-		resp, err = f.client.attempt(ctx, r, limits)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -93,9 +81,7 @@ func (f *feed) fetch(ctx context.Context, r *request, limits timeouts) ([]Change
 
 	var changes []Change
 	for _, one := range sent.Changes {
-		if f.covers(one.Key) {
-			changes = append(changes, Change{Type: one.Type, Key: one.Key, Revision: one.Revision, Time: one.Time, Record: (*Record)(one.Item)})
-		}
+		changes = append(changes, Change{Type: one.Type, Key: one.Key, Revision: one.Revision, Time: one.Time, Record: (*Record)(one.Item)})
 	}
 	f.through = *sent.Revision
 	return changes, nil

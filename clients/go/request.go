@@ -99,15 +99,15 @@ func (c *Client) attempt(ctx context.Context, r *request, limits timeouts) (*res
 		}
 	}
 
-	if rejectsParameter(err, timeoutHeader) {
+	if rejectsTimeout(err) {
 		r.ignoresTimeout = true
 		return c.roundTrip(ctx, used, r, limits)
 	}
 	return resp, err
 }
 
-func rejectsParameter(err error, name string) bool {
-	return errors.Is(err, Code("invalid-parameter")) && strings.EqualFold(details(err).Pointer, name)
+func rejectsTimeout(err error) bool {
+	return errors.Is(err, Code("invalid-parameter")) && strings.EqualFold(details(err).Pointer, timeoutHeader)
 }
 
 func (c *Client) roundTrip(ctx context.Context, via connection, r *request, limits timeouts) (*response, error) {

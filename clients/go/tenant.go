@@ -23,7 +23,7 @@ type Usage struct {
 	Tombstones Gauge `json:"tombstones"`
 	// Limits has the tenant's limits under their names in the REST API, such as maxValueSize.
 	Limits map[string]any `json:"limits"`
-	// Consistency is the level of a read that names none. Members of 0.6.0 and earlier leave it empty, which means [Linearizable].
+	// Consistency is the level of a read that names none.
 	Consistency Consistency `json:"consistency"`
 }
 

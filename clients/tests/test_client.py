@@ -301,7 +301,7 @@ def test_an_import_is_sent_in_parts_that_are_whole_or_absent():
         *lines, last = (json.loads(line) for line in request.content.splitlines())
         assert last == {"end": True, "count": len(lines)}
         sizes.append(len(lines))
-        return httpx.Response(200, json={"imported": len(lines), "skipped": 0, "revision": sum(sizes)})
+        return httpx.Response(200, json={"imported": len(lines), "skipped": 0, "revision": sum(sizes), "end_seen": True})
 
     client = Client(ENDPOINT, "t", http=httpx.Client(transport=httpx.MockTransport(handle)))
     done = client.import_records(Operation.put(str(number), "x") for number in range(1_200))

@@ -1,10 +1,10 @@
-"""The Python client with responses whose headers a proxy has changed, and with members of the previous release."""
+"""The Python client with responses whose headers a proxy has changed."""
 
 import httpx
 import pytest
 
 from kvfleet import Unexpected
-from test_client import CREATED, client_of, fed, problem
+from test_client import client_of, fed
 
 
 @pytest.mark.parametrize("tag", ['"6"', 'W/"6"', '"6-gzip"', 'W/"6-zstd"'])
@@ -41,10 +41,3 @@ def test_a_truncated_poll_is_not_taken_for_complete():
         client, _ = client_of(httpx.Response(200, text=whole[:length]))
         with pytest.raises(Unexpected):
             next(client.changes(since=1))
-
-
-def test_metadata_is_sent_in_single_headers_to_a_member_that_lacks_kv_metadata():
-    client, requests = client_of(problem("invalid-parameter", 400, pointer="kv-metadata", retryable=False), CREATED)
-    assert client.put("a", "1", meta={"owner_id": "7"}).revision == 7
-    sent = [{name: text for name, text in headers.items() if name.startswith("kv-meta")} for _, headers, _ in requests]
-    assert sent == [{"kv-metadata": '{"owner_id":"7"}'}, {"kv-meta-owner_id": "7"}]

@@ -24,11 +24,7 @@ def seen(watch):
     return state.value, state.revision
 
 
-@pytest.mark.parametrize("member_has_key", [True, False], ids=["today's member", "member of 0.6.0"])
-def test_watch_delivers_every_state_of_only_its_key(member, other, proxy, proxied, member_has_key):
-    if not member_has_key:
-        refusal = httpx.Response(400, json={"code": "invalid-parameter", "status": 400, "pointer": "key"})
-        proxy.rule = lambda request, forward: refusal if "key" in request.url.params else forward()
+def test_watch_delivers_every_state_of_only_its_key(member, other, proxy, proxied):
     watch = proxied.watch("port")
     assert next(watch).record is None
 
@@ -43,7 +39,7 @@ def test_watch_delivers_every_state_of_only_its_key(member, other, proxy, proxie
     assert [seen(watch) for _ in written] == list(zip([b"80", large, large, b"81"], [one.revision for one in written]))
     assert seen(watch)[0] is None
     assert seen(watch) == (b'["' + b"x" * 2_000 + b'"]', listed.revision)
-    assert ("key" in proxy.polls()[-1].url.params) == member_has_key
+    assert proxy.polls()[-1].url.params["key"] == "port"
 
 
 def test_watch_resumes_after_broken_connections(other, proxy, proxied):

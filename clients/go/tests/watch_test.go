@@ -12,52 +12,37 @@ import (
 	kvfleet "kvfleet.invalid/kvfleet.git/clients/go"
 )
 
-// withoutKeyParameter rejects a feed of one key, as members of release 0.6.0 do.
-func withoutKeyParameter(w http.ResponseWriter, r *http.Request, forward http.Handler) {
-	if strings.HasSuffix(r.URL.Path, "/changes") && r.URL.Query().Has("key") {
-		http.Error(w, `{"code":"invalid-parameter","status":400,"pointer":"key"}`, http.StatusBadRequest)
-	} else {
-		forward.ServeHTTP(w, r)
-	}
-}
-
 func TestWatchYieldsEveryStateWithItsValue(t *testing.T) {
-	for name, member := range map[string]fault{"key": nil, "prefix": withoutKeyParameter} {
-		t.Run(name, func(t *testing.T) {
-			ctx := testContext(t)
-			writer := connect(t)
-			service := newProxy(t)
-			service.inject(member)
-			key := t.Name()
-			next := pull(t, connectTo(t, service.URL, "acme").Watch(ctx, key))
-			expect(t, must(next()).Record, nil)
+	ctx := testContext(t)
+	writer := connect(t)
+	key := t.Name()
+	next := pull(t, connect(t).Watch(ctx, key))
+	expect(t, must(next()).Record, nil)
 
-			// The change of the metadata has no value in the feed.
-			large := strings.Repeat("x", 5000)
-			first := must(writer.Put(ctx, key, kvfleet.Text(large)))
-			must(writer.Put(ctx, key+"/other", kvfleet.Text("other")))
-			second := must(writer.Patch(ctx, key, kvfleet.WithMeta(map[string]string{"owner": "ann"})))
-			third := must(writer.Put(ctx, key, kvfleet.Text("")))
-			must(writer.Delete(ctx, key))
+	// The change of the metadata has no value in the feed.
+	large := strings.Repeat("x", 5000)
+	first := must(writer.Put(ctx, key, kvfleet.Text(large)))
+	must(writer.Put(ctx, key+"/other", kvfleet.Text("other")))
+	second := must(writer.Patch(ctx, key, kvfleet.WithMeta(map[string]string{"owner": "ann"})))
+	third := must(writer.Put(ctx, key, kvfleet.Text("")))
+	must(writer.Delete(ctx, key))
 
-			for _, revision := range []uint64{first.Revision, second.Revision} {
-				state := must(next())
-				expect(t, state.Revision, revision)
-				expect(t, string(state.Record.Value), large)
-				clear(state.Record.Value)
-			}
-			state := must(next())
-			expect(t, state.Revision, third.Revision)
-			expect(t, string(state.Record.Value), "")
-			expect(t, must(next()).Record, nil)
-
-			// The feed has only the length of a large list.
-			must(writer.Push(ctx, key, []string{large}))
-			expect(t, string(must(next()).Record.Value), `["`+large+`"]`)
-			must(writer.Pop(ctx, key))
-			expect(t, string(must(next()).Record.Value), `[]`)
-		})
+	for _, revision := range []uint64{first.Revision, second.Revision} {
+		state := must(next())
+		expect(t, state.Revision, revision)
+		expect(t, string(state.Record.Value), large)
+		clear(state.Record.Value)
 	}
+	state := must(next())
+	expect(t, state.Revision, third.Revision)
+	expect(t, string(state.Record.Value), "")
+	expect(t, must(next()).Record, nil)
+
+	// The feed has only the length of a large list.
+	must(writer.Push(ctx, key, []string{large}))
+	expect(t, string(must(next()).Record.Value), `["`+large+`"]`)
+	must(writer.Pop(ctx, key))
+	expect(t, string(must(next()).Record.Value), `[]`)
 }
 
 func TestWatchReadsAgainAfterTheHistoryIsCompacted(t *testing.T) {

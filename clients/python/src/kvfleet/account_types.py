@@ -47,14 +47,14 @@ class _Permissions:
 
 @dataclass(frozen=True, kw_only=True)
 class Caller(_Permissions):
-    """The identity and the permissions of a token. Members of earlier releases report no subject and no permissions."""
+    """The identity and the permissions of a token."""
 
     cluster: str
     tenant: str
     #: The scopes that apply to all keys.
     scope: list[str]
     #: ``tenant``, ``grant:NAME``, ``token:ID`` or ``user:NAME``. Several matching grants are separated by commas.
-    subject: str = ""
+    subject: str
     expires_at: str | None = None
 
 

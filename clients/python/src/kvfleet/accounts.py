@@ -34,7 +34,7 @@ class AccountCalls(Calls):
             history=Kept(used=sent["history"]["used"]),
             tombstones=Kept(used=sent["tombstones"]["used"]),
             limits=sent["limits"],
-            consistency=sent.get("consistency", "linearizable"),
+            consistency=sent["consistency"],
         )
 
     async def whoami(self) -> Whoami:
@@ -142,7 +142,7 @@ class AccountCalls(Calls):
         try:
             return await self._call(method, url, body)
         except Refused as error:
-            # Members of earlier releases reject the parameter, so it is sent only on demand.
+            # The parameter is sent only on demand, so that `whoami` also describes a token of another tenant than the endpoint's.
             needs_tenant = error.code == "tenant-forbidden" or (error.code, error.pointer) == ("token-invalid", "tenant")
             if not needs_tenant or self._connection.tenant == "@me":
                 raise

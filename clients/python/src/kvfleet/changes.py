@@ -12,7 +12,6 @@ import httpx
 from . import arguments, envelopes
 from .bulk import BulkCalls
 from .connection import LONG_TIMEOUT, Connection, read_body
-from .errors import Refused
 from .retries import Retrier
 from .runtime import Signal
 from .streams import AsyncStream, Stream
@@ -80,19 +79,9 @@ class Feed:
         return await self._request({"since": str(since)}, LONG_TIMEOUT)
 
     async def _request(self, query: dict[str, str], timeout: httpx.Timeout) -> tuple[list[Change], int]:
-        async def send(keys: dict[str, str]) -> tuple[list[Change], int]:
-            response = await self._connection.send("GET", "changes", query=query | keys, timeout=timeout)
-            return read_body(response, envelopes.changes)
-
-        if self._key is not None and self._prefix is None:
-            try:
-                return await send({"key": self._key})
-            except Refused as error:
-                if (error.code, error.pointer) != ("invalid-parameter", "key"):
-                    raise
-            # Members of 0.6.0 lack the parameter. `_take` drops the other keys with this prefix.
-            self._prefix = self._key
-        return await send({} if self._prefix is None else {"prefix": self._prefix})
+        selection = {name: text for name, text in [("key", self._key), ("prefix", self._prefix)] if text is not None}
+        response = await self._connection.send("GET", "changes", query=query | selection, timeout=timeout)
+        return read_body(response, envelopes.changes)
 
     async def _read_records(self, begun: int) -> Page:
         # Any member will do that has all changes up to where the feed continues.
@@ -103,7 +92,6 @@ class Feed:
         return Page(items=found.items, prefixes=[], cursor=None, revision=found.revision)
 
     def _take(self, changes: list[Change], through: int) -> None:
-        changes = [change for change in changes if self._key in (None, change.key)]
         news = [change for change in changes if change.revision > self._newer.get(change.key, 0)]
         reached = [*(change.revision for change in news[:-1]), through]
         self._waiting.extend((change, self._known(revision)) for change, revision in zip(news, reached, strict=False))

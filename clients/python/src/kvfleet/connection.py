@@ -13,8 +13,7 @@ import httpx
 
 from . import arguments, transport
 from .credentials import TokenSource
-from .errors import Refused, Unexpected
-from .headers import METADATA, without_metadata_header
+from .errors import Unexpected
 from .runtime import Runtime
 
 #: The server's wait for a change, plus the round trip.
@@ -63,13 +62,7 @@ class Connection:
             escaped = key.replace("\\", "\\\\").replace('"', '\\"')
             request.headers["idempotency-key"] = f'"{escaped}"'
 
-        try:
-            return await self.send_request(request, is_read=is_read or method == "GET")
-        except Refused as error:
-            # A member that does not know the header names it in lower case.
-            if error.pointer != METADATA or METADATA not in request.headers:
-                raise
-        return await self.send(method, resource, is_read=is_read, **parts | {"headers": without_metadata_header(parts["headers"])})
+        return await self.send_request(request, is_read=is_read or method == "GET")
 
     async def send_request(self, request: httpx.Request, *, is_read: bool) -> httpx.Response:
         return await transport.send(self.runtime, request, is_read=is_read, within=self.within, auth=self.auth)

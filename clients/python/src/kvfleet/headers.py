@@ -18,8 +18,6 @@ _PLAIN_TEXT = re.compile(r"(?! )[^\x00-\x1f\x7f]*(?<! )")
 #: A request may have 100 headers. The rest is left for the client's other headers and those that a proxy adds.
 _MAX_SINGLE_HEADERS = 80
 
-METADATA = "kv-metadata"
-
 
 def required(response: httpx.Response, name: str, form: str) -> str:
     """Returns a header that matches the pattern `form`. Raises `Unexpected` otherwise."""
@@ -56,16 +54,5 @@ def metadata(meta: Mapping[str, str]) -> dict[str, str]:
         raise ValueError("two names of meta differ only in case: write names in lower case")
     is_plain = all(_PLAIN_NAME.fullmatch(name) and _PLAIN_TEXT.fullmatch(text) for name, text in entries.items())
     if is_plain and len(entries) <= _MAX_SINGLE_HEADERS:
-        return _single(entries)
-    return {METADATA: json.dumps(entries, ensure_ascii=False, separators=(",", ":")).replace("\x7f", "\\u007f")}
-
-
-def without_metadata_header(headers: Mapping[str, str]) -> dict[str, str]:
-    """Returns the same headers for a member that does not know ``KV-Metadata``."""
-    others = dict(headers)
-    entries = json.loads(others.pop(METADATA))
-    return others | _single(entries)
-
-
-def _single(entries: Mapping[str, str]) -> dict[str, str]:
-    return {f"kv-meta-{name}": text for name, text in entries.items()}
+        return {f"kv-meta-{name}": text for name, text in entries.items()}
+    return {"kv-metadata": json.dumps(entries, ensure_ascii=False, separators=(",", ":")).replace("\x7f", "\\u007f")}

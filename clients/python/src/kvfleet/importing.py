@@ -71,7 +71,7 @@ async def _send(connection: Connection, chunk: Chunk, on_conflict: str) -> Impor
 
 
 def _imported(sent: dict[str, Any]) -> Imported:
-    if not sent.get("end_seen", True):
+    if not sent["end_seen"]:
         raise Unexpected(200, "only a part of the import request arrived; import again")
     return Imported(imported=sent["imported"], skipped=sent["skipped"], revision=sent.get("revision"))
 

@@ -11,13 +11,13 @@ from pathlib import Path
 
 from harness.programs import ROOT, TIMEOUT, background
 
-GUIDE = ROOT / "docs/guides/recipes.md"
 GO_CLIENT = ROOT / "clients/go"
 
 
-def code(heading: str, language: str) -> str:
+def code(heading: str, language: str, manual: Path = ROOT) -> str:
     """Returns the only block in this language under a heading of the guide."""
-    (section,) = [text for text in GUIDE.read_text().split("\n## ") if text.startswith(f"{heading}\n")]
+    guide = (manual / "docs/guides/recipes.md").read_text()
+    (section,) = [text for text in guide.split("\n## ") if text.startswith(f"{heading}\n")]
     (block,) = re.findall(rf"^```{language}\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
     return block
 

@@ -49,11 +49,11 @@ def start(service):
         yield lambda command, tenant="acme": stack.enter_context(running(command, service.env(tenant)))
 
 
-def as_printed(heading: str, language: str, directory: Path) -> list[str | Path]:
+def as_printed(manual: Path, heading: str, language: str, directory: Path) -> list[str | Path]:
     """Returns the command that runs a recipe."""
     if language == "python":
-        return [sys.executable, "-c", code(heading, "python")]
-    return [build_go(directory, code("Setup", "go"), code(heading, "go"))]
+        return [sys.executable, "-c", code(heading, "python", manual)]
+    return [build_go(directory, code("Setup", "go", manual), code(heading, "go", manual))]
 
 
 def with_drivers(heading: str, go_driver: str, directory: Path) -> list[list[str | Path]]:
@@ -89,8 +89,9 @@ def terminate(program: Program) -> float:
 
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize(("heading", "output", "keys"), [("Sessions", "ada\n", 0), ("Rate limit", "allowed\n", 1)])
-def test_recipe_runs_as_printed(service, client, tmp_path, language, heading, output, keys):
-    assert subprocess.check_output(as_printed(heading, language, tmp_path), env=service.env(), text=True, timeout=TIMEOUT) == output
+def test_recipe_runs_as_printed(manual, service, client, tmp_path, language, heading, output, keys):
+    command = as_printed(manual, heading, language, tmp_path)
+    assert subprocess.check_output(command, env=service.env(), text=True, timeout=TIMEOUT) == output
     assert client.count() == keys
 
 
@@ -171,11 +172,11 @@ def test_rate_limit_is_exact_with_concurrent_clients_and_a_failover(service, cli
 
 
 @pytest.mark.parametrize("languages", [LANGUAGES, LANGUAGES[::-1]], ids="-then-".join)
-def test_leader_hands_over_at_sigterm_and_is_elected_again_after_a_loss(service, client, start, tmp_path, languages):
+def test_leader_hands_over_at_sigterm_and_is_elected_again_after_a_loss(manual, service, client, start, tmp_path, languages):
     def next_fence(program: Program) -> int:
         return int(program.read().removeprefix("writing the report with fencing number "))
 
-    commands = [as_printed("Lock and leader election", language, tmp_path) for language in languages]
+    commands = [as_printed(manual, "Lock and leader election", language, tmp_path) for language in languages]
     first = start(commands[0])
     first_fence = next_fence(first)
     second = start(commands[1])
@@ -196,8 +197,8 @@ def test_leader_hands_over_at_sigterm_and_is_elected_again_after_a_loss(service,
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_configuration_is_followed_through_a_failover_until_sigterm(service, client, start, tmp_path, language):
-    command = as_printed("Live configuration", language, tmp_path)
+def test_configuration_is_followed_through_a_failover_until_sigterm(manual, service, client, start, tmp_path, language):
+    command = as_printed(manual, "Live configuration", language, tmp_path)
     client.create("config", {"greeting": "first"})
     program = start(command)
     assert program.read() == "greeting: first"

@@ -1,4 +1,4 @@
-"""The examples of docs/api and of the Python client's README work as printed.
+"""The examples of docs/api work as printed.
 
 In: every fenced `sh` block of docs/api, run in index order in one shell against a fresh `kvnode --dev`. Out: each curl call is answered as the page
 says, and every call of the OpenAPI document has one. What the page says is:
@@ -24,9 +24,8 @@ import httpx
 import pytest
 
 from harness import member as members
-from harness.member import ROOT, clear
+from harness.manuals import CURRENT
 
-GUIDE = ROOT / "docs/api"
 VARIES = {
     "used",
     "revision",
@@ -124,17 +123,17 @@ curl b  # any text
 
 
 @pytest.fixture(scope="module")
-def ran(tmp_path_factory):
+def ran(manual, tmp_path_factory):
     """Every example with its exit status, its call (status, method, URL) and its answer; and the OpenAPI document."""
     directory = tmp_path_factory.mktemp("guide")
     with members.alone(directory, "--dev") as member:
-        return run(member, directory)
+        return run(member, directory, manual / "docs/api")
 
 
-def run(member, directory):
-    pages = ["README.md", *re.findall(r"^\| \[.+?\]\((.+?)\) \|", (GUIDE / "README.md").read_text(), re.MULTILINE)]
-    assert sorted(pages) == sorted(page.name for page in GUIDE.glob("*.md")), "the index must list every page once"
-    found = [replace(example, page=page) for page in pages for example in examples((GUIDE / page).read_text())]
+def run(member, directory, guide):
+    pages = ["README.md", *re.findall(r"^\| \[.+?\]\((.+?)\) \|", (guide / "README.md").read_text(), re.MULTILINE)]
+    assert sorted(pages) == sorted(page.name for page in guide.glob("*.md")), "the index must list every page once"
+    found = [replace(example, page=page) for page in pages for example in examples((guide / page).read_text())]
     script = SHELL + "".join(f"{example.command}\nkeep {number} $?\n" for number, example in enumerate(found))
     environment = {"T": member.endpoint("demo"), "TOKEN": member.tokens["demo"], "PATH": "/usr/local/bin:/usr/bin:/bin"}
     environment["ADMIN_TOKEN"] = member.tokens["demo.admin"]
@@ -166,6 +165,7 @@ def test_every_line_works_as_printed(ran):
     assert sum(bool(call) for _, _, call, _ in outcomes) > 10
 
 
+@pytest.mark.parametrize("manual", [CURRENT], indirect=True)
 def test_every_call_has_a_line(ran):
     outcomes, document, _ = ran
     shown = {(call[1], httpx.URL(call[2]).path) for _, _, call, _ in outcomes if call}
@@ -211,18 +211,3 @@ def _is_like(answer: Any, shown: Any) -> bool:
 
 def _varies(name: str, answer: Any, shown: Any) -> bool:
     return name in VARIES and type(answer) is type(shown)
-
-
-def test_the_readme_of_the_python_client_works_as_printed(member, monkeypatch, capsys):
-    blocks = re.findall(r"^```python\n(.*?)^```", (ROOT / "clients/python/README.md").read_text(), re.MULTILINE | re.DOTALL)
-    assert blocks
-    with member.client("acme") as client:
-        clear(client)
-    monkeypatch.setenv("KVFLEET_ENDPOINT", member.endpoint("acme"))
-    monkeypatch.setenv("KVFLEET_TOKEN", member.tokens["acme"])
-    monkeypatch.setenv("ADMIN_ENDPOINT", member.endpoint("team"))
-    monkeypatch.setenv("ADMIN_TOKEN", member.tokens["team.admin"])
-    for block in blocks:
-        exec(compile(block, "README.md", "exec"), {})  # noqa: S102 (what the README says is what is to be tried)
-    said = capsys.readouterr().out
-    assert "key-exists 409" in said and "took the lock: True" in said and "0 0 acme\n" in said and "user:ada\n['user.delete'" in said, said

@@ -8,8 +8,8 @@ from harness.programs import ROOT
 
 
 @pytest.mark.parametrize("page", ["records.md", "updates.md", "accounts.md", "import.md"])
-def test_page_works_as_pasted(kv, page):
-    assert run_page(page, kv)
+def test_page_works_as_pasted(manual, kv, page):
+    assert run_page(page, kv, manual)
 
 
 def test_manual_lists_every_command(command):

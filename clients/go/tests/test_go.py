@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 from harness.group import Group
-from harness.member import Member, with_tenants
+from harness.member import Member, clear, with_tenants
 from harness.programs import ROOT, TIMEOUT, background, built, output, wait_for
 from rest.test_proxy import nginx
 
@@ -83,17 +83,21 @@ def test_leader_kill_repeats_no_write_and_skips_no_change(go_test: Command, tmp_
             assert process.returncode == 0, rest
 
 
-def test_examples_and_the_programs_of_the_readme(member: Member, tmp_path: Path) -> None:
+def test_examples_and_the_programs_of_the_readme(manual: Path, member: Member, tmp_path: Path) -> None:
+    examples = manual / "clients/go"
     environment = os.environ | {"KVFLEET_ENDPOINT": member.endpoint("acme"), "KVFLEET_TOKEN": member.tokens["acme"]}
+    with member.client("acme") as client:
+        clear(client)
 
     def go(*arguments: str | Path) -> str:
         return subprocess.check_output(["go", *arguments], cwd=MODULE, env=environment, text=True)
 
-    go("test", "-race", "-count=1", ".")
-    assert "watch: bye\nwatch: absent\n" in go("run", "./examples/tour")
+    # Go builds a file that is named on the command line with the module of the working directory.
+    go("test", "-race", "-count=1", examples / "example_test.go")
+    assert "watch: bye\nwatch: absent\n" in go("run", examples / "examples/tour/main.go")
 
     # Each fragment is compiled as the body of a function.
-    program, *fragments = re.findall(r"```go\n(.*?)```", (MODULE / "README.md").read_text(), re.DOTALL)
+    program, *fragments = re.findall(r"```go\n(.*?)```", (examples / "README.md").read_text(), re.DOTALL)
     bodies = [text if text.startswith("return") else f"{text}return nil\n" for text in fragments]
     functions = [f"func _(ctx context.Context, client *kvfleet.Client) error {{\n{body}}}\n" for body in bodies]
     (tmp_path / "main.go").write_text("\n".join([program, *functions]))

@@ -5,7 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from harness import manuals
 from harness.member import with_tenants
+from harness.programs import ROOT
 
 pytest.register_assert_rewrite("access", "backups", "model")
 
@@ -15,6 +17,14 @@ def member():
     """A member with the tenants of clients/conformance. Scenarios leave tombstones and idempotency keys, so each module gets its own."""
     with with_tenants() as started:
         yield started
+
+
+@pytest.fixture(scope="module", params=[manuals.CURRENT, manuals.PREVIOUS])
+def manual(request, tmp_path_factory):
+    """The directory with `docs` and `clients`. A test of their examples runs twice, both times with the programs of this checkout."""
+    if request.param == manuals.CURRENT:
+        return ROOT
+    return manuals.extract_previous(tmp_path_factory.mktemp("manual"))
 
 
 @pytest.fixture(scope="session")

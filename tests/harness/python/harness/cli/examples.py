@@ -9,9 +9,9 @@ from harness.programs import CACHE, ROOT, built
 BLOCK = re.compile(r"(<!-- not run: [^\n]*-->\n+)?```sh\n(.*?)```", re.DOTALL)
 
 
-def run_page(page, command):
+def run_page(page, command, manual=ROOT):
     """Runs the blocks in one shell, and returns the output. A failing command fails the test."""
-    blocks = [code for skipped, code in BLOCK.findall((ROOT / "docs/guides/cli" / page).read_text()) if not skipped]
+    blocks = [code for skipped, code in BLOCK.findall((manual / "docs/guides/cli" / page).read_text()) if not skipped]
     assert blocks, f"{page} has no example that runs"
     directory = command.home / "bin"
     directory.mkdir(exist_ok=True)

@@ -584,7 +584,7 @@ spec:
                           - message: 'auth.issuers[].audience must be the tokens'' aud, without surrounding spaces: kvfleet'
                             rule: self != '' && self == self.trim()
                         audienceClaim:
-                          description: The claim that holds the audience, such as `client_id` in Cognito's access tokens. Needs feature level 7. Default `aud`.
+                          description: The claim that holds the audience, such as `client_id` in Cognito's access tokens. Default `aud`.
                           maxLength: 256
                           minLength: 1
                           type: string
@@ -1005,7 +1005,7 @@ spec:
                     description: |-
                       While true, the feature level does not rise, so that you can downgrade to the previous release. Default false.
 
-                      Requests that need a higher level are rejected. A level that has risen never falls.
+                      Requests that need a higher level are rejected. A level that has risen never falls. A level below 10 cannot be held.
                     type: boolean
                   paused:
                     default: false
@@ -1631,13 +1631,13 @@ spec:
                     description: |-
                       Whether members serve Redis clients on port 6379, and each Secret with a token has `redisUrl`. Default false.
 
-                      The port shares `service`, `tls` and `networkPolicy.dataFrom` with the data port. It needs members of 0.4.0 or newer.
+                      The port shares `service`, `tls` and `networkPolicy.dataFrom` with the data port.
                     type: boolean
                   pageAbove:
                     description: |-
                       A fixed size above which a hash, set or sorted set is stored in pages, from 1 to 8Mi. By default, the members decide for each tenant.
 
-                      A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value, and HSCAN, SSCAN and ZSCAN return it in parts. The field has no effect below feature level 8, which needs members of 0.5.0 or newer.
+                      A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value, and HSCAN, SSCAN and ZSCAN return it in parts.
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -1651,7 +1651,7 @@ spec:
                     description: |-
                       Patterns of the keys in which a queue's workers record themselves and their jobs, such as `rq:worker*`. Default: those of Celery and RQ.
 
-                      A command, transaction or script that changes such a key may exceed its tenant's quota by half, so that a full queue loses no job. A list replaces the default. The field needs members of 0.6.0 or newer.
+                      A command, transaction or script that changes such a key may exceed its tenant's quota by half, so that a full queue loses no job. A list replaces the default.
                     items:
                       maxLength: 128
                       type: string
@@ -2300,7 +2300,7 @@ spec:
                             description: |-
                               The longest key in characters (Unicode scalar values), from 1 to 8192. Default: 512, or 8192 with the Redis port.
 
-                              A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher. Above 2048 it needs feature level 8.
+                              A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher.
                             format: int64
                             maximum: 8192
                             minimum: 1
@@ -2881,7 +2881,7 @@ spec:
                       minimum: 0
                       type: integer
                     level:
-                      description: The group's feature level, which limits the features in use. It never falls.
+                      description: The group's feature level, which limits the features in use. It never falls. 0 stands for release 0.1.0.
                       format: int64
                       minimum: 0
                       type: integer

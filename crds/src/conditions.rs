@@ -91,8 +91,6 @@ impl Reason {
     pub const CERTIFICATE_EXPIRING: Self = Self("CertificateExpiring");
     /// CertificateExpiring: a certificate has expired. Degraded: that of the data port has. Not Available: this is the only cause.
     pub const CERTIFICATE_EXPIRED: Self = Self("CertificateExpired");
-    /// Degraded: `tls.mode` needs a newer image than a member runs.
-    pub const TLS_UNSUPPORTED: Self = Self("TlsUnsupported");
     /// Progressing: `spec.rebuild` is being executed.
     pub const REBUILDING: Self = Self("Rebuilding");
     /// Degraded: `spec.rebuild` was rejected. The message gives the reason.
@@ -128,7 +126,8 @@ impl Reason {
     pub const MEMBER_FENCED: Self = Self("MemberFenced");
     /// Degraded: a member failed to start with a new pod template, or the new image cannot read the data. No other member is restarted.
     pub const ROLLOUT_STUCK: Self = Self("RolloutStuck");
-    /// Degraded: the members run 0.1.0, and the spec has an image or a field that needs all of them to be stopped and upgraded first.
+    /// Degraded: a shard is below the lowest feature level that the operator manages. The message says how to upgrade it. Its Tenants and
+    /// KvBackups have this reason too.
     pub const STOP_REQUIRED: Self = Self("StopRequired");
     /// Degraded: a required pod cannot be created, scheduled or started. The message gives the reason.
     pub const POD_BLOCKED: Self = Self("PodBlocked");
@@ -183,8 +182,6 @@ impl Reason {
     pub const CLUSTER_DELETED: Self = Self("ClusterDeleted");
     /// Not Accepted: `tenancy.allowedNamespaces` of the KvCluster does not allow the Tenant's namespace.
     pub const NAMESPACE_NOT_ALLOWED: Self = Self("NamespaceNotAllowed");
-    /// Not CredentialsReady: a rotation is due, and the members cannot accept two tokens yet. The current token stays valid.
-    pub const ROTATION_POSTPONED: Self = Self("RotationPostponed");
     /// Not Accepted: another Tenant has the name.
     pub const TENANT_NAME_TAKEN: Self = Self("TenantNameTaken");
     /// Not Accepted: a value is above a ceiling of the cluster.
@@ -205,8 +202,6 @@ impl Reason {
     pub const CREDENTIALS_PENDING: Self = Self("CredentialsPending");
     /// Not CredentialsReady: a Secret with that name has another owner.
     pub const SECRET_NOT_OWNED: Self = Self("SecretNotOwned");
-    /// Not Ready: the shard's feature level does not support grants, `credentials.token: false`, `weight` or `consistency` yet.
-    pub const FEATURE_LEVEL_TOO_LOW: Self = Self("FeatureLevelTooLow");
     /// Not Ready: a grant names an OIDC issuer that the KvCluster does not have.
     pub const ISSUER_NOT_FOUND: Self = Self("IssuerNotFound");
     /// QuotaPressure: little of a quota is left. The message names the quota.
@@ -237,7 +232,7 @@ impl Reason {
     pub const ACCESS_DENIED: Self = Self("AccessDenied");
     /// Not Current: the agent does not run, or does not respond to the operator.
     pub const AGENT_SILENT: Self = Self("AgentSilent");
-    /// Not Current: a shard's feature level does not support backups yet.
+    /// Not Current: the agent finds a shard below the lowest feature level that it supports.
     pub const LEVEL_TOO_LOW: Self = Self("LevelTooLow");
     /// Not Current: `suspend` is true.
     pub const SUSPENDED: Self = Self("Suspended");
@@ -321,12 +316,10 @@ const STALLING: &[Reason] = &[
     Reason::REBUILD_REFUSED,
     Reason::RESIZE_FAILED,
     Reason::ROLLOUT_STUCK,
-    Reason::ROTATION_POSTPONED,
     Reason::SECRET_LOST,
     Reason::SECRET_NOT_OWNED,
     Reason::STOP_REQUIRED,
     Reason::TENANT_NAME_TAKEN,
-    Reason::TLS_UNSUPPORTED,
     Reason::VOLUME_CHANGE_BLOCKED,
 ];
 /// Reasons of a KvRestore that only user action can resolve.
@@ -363,7 +356,6 @@ const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::CERTIFICATE_UNUSABLE,
     Reason::CLOCK_SKEW,
     Reason::ISSUER_UNREACHABLE,
-    Reason::FEATURE_LEVEL_TOO_LOW,
     Reason::LEVEL_TOO_LOW,
     Reason::MOVE_BLOCKED,
     Reason::POD_BLOCKED,

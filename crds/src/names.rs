@@ -78,8 +78,6 @@ pub const NAMESPACE_BINDING_TENANTS: &str = "kvfleet-tenants";
 pub const PORT_DATA: u16 = 8080;
 /// The Redis port, if `spec.redis` enables it.
 pub const PORT_REDIS: u16 = 6379;
-/// The feature level that the Redis port needs.
-pub const LEVEL_REDIS: u32 = 7;
 /// The health port.
 pub const PORT_HEALTH: u16 = 8081;
 /// The metrics port.

@@ -135,7 +135,7 @@ pub struct TenantSpec {
     /// The tenant's share of contended capacity, from 1 to 100. Default: the cluster's, or else 1.
     ///
     /// Tenants that compete for a member's CPU or the shard's write path get capacity in proportion to their weights. It is not a limit,
-    /// and has no effect without contention. A weight above 1 needs feature level 6.
+    /// and has no effect without contention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), extend("x-kubernetes-validations" = policy::weight_rules()))]
     pub weight: Option<u32>,
@@ -156,7 +156,7 @@ pub struct TenantSpec {
     /// The consistency level of a read that names none, and of reads on the Redis port. Default linearizable.
     ///
     /// With leader, a read on the primary needs no round trip between members. It can be stale if one member's clock runs more than twice
-    /// as fast as another's, or if the primary's machine is suspended. It needs feature level 10.
+    /// as fast as another's, or if the primary's machine is suspended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "ReadConsistency")]
     pub consistency: Option<ReadConsistency>,
@@ -165,7 +165,7 @@ pub struct TenantSpec {
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub credentials: Credentials,
 
-    /// Further credentials with their own permissions: at most 32, and 32 KiB in total. They need feature level 5.
+    /// Further credentials with their own permissions: at most 32, and 32 KiB in total.
     ///
     /// An edit also applies to tokens that were issued before. Removing a grant revokes its token permanently.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -240,7 +240,7 @@ pub struct Credentials {
 
     /// Whether the Tenant has its own token, which may read and write every key. Default true.
     ///
-    /// False revokes that token and leaves it out of the Secret, so that only grants give access. It needs feature level 5.
+    /// False revokes that token and leaves it out of the Secret, so that only grants give access.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<bool>,
 

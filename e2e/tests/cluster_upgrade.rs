@@ -1,5 +1,6 @@
 //! Upgrades the chart, operator and members from the release in `KVFLEET_RELEASE` to this version: `make test-upgrade-cluster`.
 //!
+//! The previous release is upgraded one member at a time. An older one is below the floor, and is upgraded through hibernation.
 //! The clusters are under write load throughout. Afterwards every acknowledged write, token and backup must still work.
 //!
 //! This is a separate test binary because it replaces the operator and the CRDs.
@@ -21,7 +22,8 @@ use serde_json::json;
 /// Each namespace holds this KvCluster and the Tenant `acme`.
 const CLUSTER: &str = "kvcluster/store";
 const MEMBERS: &str = "app.kubernetes.io/name=kvnode";
-const FULL_STOP_RELEASE: &str = "0.1.0";
+const FIRST_RELEASE: &str = "0.1.0";
+const RELEASES: &str = include_str!("../../tests/compat/releases");
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
 /// Omits `rateLimit`, which the CRDs of 0.1.0 reject.
 const TENANT: &str = "apiVersion: kvfleet.dev/v1alpha1\nkind: Tenant\nmetadata: {name: acme}\nspec: {clusterRef: {name: store}}\n";
@@ -35,16 +37,23 @@ fn a_release_is_upgraded() -> Result<()> {
     let bucket = Bucket::start()?;
     let first = Namespace::new("upgrade")?;
     let second = Namespace::new("upgrade")?;
-    first.check(|| match release.as_str() {
-        FULL_STOP_RELEASE => upgrade_with_full_stop(&bucket, &first, &second),
-        _ => upgrade_and_roll_back(&release, &bucket, &first, &second),
+    first.check(|| {
+        if release == previous_release() {
+            upgrade_and_roll_back(&release, &bucket, &first, &second)
+        } else {
+            upgrade_with_full_stop(&release, &bucket, &first, &second)
+        }
     });
     Ok(())
 }
 
+fn previous_release() -> &'static str {
+    RELEASES.lines().last().unwrap().split(' ').next().unwrap()
+}
+
 /// Whether the release has backups, grants and issued tokens.
 fn has_backups(release: &str) -> bool {
-    ![FULL_STOP_RELEASE, "0.2.0"].contains(&release)
+    ![FIRST_RELEASE, "0.2.0"].contains(&release)
 }
 
 /// Installs the chart of a release, with the images that `dev/images/build release` has tagged with its version.
@@ -124,10 +133,8 @@ fn upgrade_and_roll_back(release: &str, bucket: &Bucket, operator_first: &Namesp
         namespace.ready(CLUSTER)?;
         let mut application = Application::start(namespace)?;
         application.write("released")?;
-        if has_backups(release) {
-            application.issue_tokens()?;
-            application.start_backup(bucket)?;
-        }
+        application.issue_tokens()?;
+        application.start_backup(bucket)?;
         loads.push(application.start_load()?);
         applications.push(application);
     }
@@ -272,16 +279,28 @@ impl<'a> Application<'a> {
         Ok(wait::until(&format!("{key} is read"), TIMEOUT, get)?.0)
     }
 
-    /// Checks each token and record. If the backup has started, an agent with the image tag `agent_tag` must continue it.
+    /// Checks each token and record. A backup that has started must continue, and be reported as current.
     fn assert_served(&self, agent_tag: &str) -> Result<()> {
+        self.assert_backed_up(agent_tag)?;
+        if self.first_point.is_some() {
+            self.namespace.await_condition("kvbackup/store", "Current", "True")?;
+        }
+        self.assert_readable()
+    }
+
+    /// If the backup has started, waits for a new recovery point of an agent with the image tag `agent_tag`.
+    fn assert_backed_up(&self, agent_tag: &str) -> Result<()> {
         if self.first_point.is_some() {
             let image = format!("localhost/kvfleet-backup:{agent_tag}");
             wait::until_true(&format!("the agent runs {image}"), TIMEOUT, || {
                 Ok(self.namespace.field_of_pods(AGENT, ".spec.containers[0].image")? == image)
             })?;
             await_recovery_point(self.namespace)?;
-            self.namespace.await_condition("kvbackup/store", "Current", "True")?;
         }
+        Ok(())
+    }
+
+    fn assert_readable(&self) -> Result<()> {
         for (index, (credentials, status)) in self.tokens.iter().enumerate() {
             let response = self.read(credentials, "released-0")?;
             assert_eq!(response.status, *status, "token {index}: {response:?}");
@@ -298,79 +317,111 @@ impl<'a> Application<'a> {
     }
 }
 
-/// The upgrade from 0.1.0, which stops all members: a three-member cluster hibernates, and a single member restarts.
-fn upgrade_with_full_stop(bucket: &Bucket, three: &Namespace, single: &Namespace) -> Result<()> {
+/// The upgrade of a release below the floor. The new operator leaves a cluster of three members and one of a single member as they are,
+/// until they are hibernated.
+fn upgrade_with_full_stop(release: &str, bucket: &Bucket, three: &Namespace, single: &Namespace) -> Result<()> {
     let start = Instant::now();
     let log_step = |step: &str| println!("{:>4} s: {step}", start.elapsed().as_secs());
-    for (namespace, replicas) in [(three, 3), (single, 1)] {
+    let clusters = [(three, 3), (single, 1)];
+    for (namespace, replicas) in clusters {
         namespace.apply(&manifest::cluster("store", replicas))?;
-        namespace.apply(TENANT)?;
+        let tenant = manifest::tenant("acme", "store", "");
+        namespace.apply(if release == FIRST_RELEASE { TENANT } else { &tenant })?;
     }
-    await_image(three, 3, FULL_STOP_RELEASE)?;
-    await_image(single, 1, FULL_STOP_RELEASE)?;
-    let mut three_app = Application::start(three)?;
-    let mut single_app = Application::start(single)?;
-    three_app.write("released")?;
-    single_app.write("released")?;
-    let mut loads = [three_app.start_load()?, single_app.start_load()?];
+    let mut applications = Vec::new();
+    for (namespace, replicas) in clusters {
+        await_image(namespace, replicas as usize, release)?;
+        if release != FIRST_RELEASE {
+            namespace.await_highest_level("store")?;
+        }
+        let mut application = Application::start(namespace)?;
+        application.write("released")?;
+        if has_backups(release) && replicas == 3 {
+            application.issue_tokens()?;
+            application.start_backup(bucket)?;
+        }
+        applications.push(application);
+    }
+    let mut loads = applications.iter().map(Application::start_load).collect::<Result<Vec<_>>>()?;
     let voters = three.voters("store")?;
+    let before = [running_state(three)?, running_state(single)?];
     log_step("the release serves");
 
-    change_operator(&[three, single], 1, || {
+    if release == FIRST_RELEASE {
         let tags = "--set=image.tag=dev,node.image.tag=dev,backup.image.tag=dev,backup.image.repository=localhost/kvfleet-backup";
         chart::helm(&["upgrade", "kvfleet", CHART, "--reuse-values", "--force-conflicts", tags])?;
-        chart::await_rollout()
-    })?;
-    log_step("the new operator applies edits, and has restarted no member");
+        chart::await_rollout()?;
+    } else {
+        chart::install(&[])?;
+    }
+    for (application, before) in applications.iter_mut().zip(before) {
+        assert_edits_wait(application, release)?;
+        application.write("held")?;
+        application.assert_backed_up(release)?;
+        application.assert_readable()?;
+        assert_eq!(running_state(application.namespace)?, before);
+    }
+    three.kubectl(&["delete", "pod", "store-s0-1"])?;
+    three.await_field("pod/store-s0-1", ".status.containerStatuses[0].ready", "true")?;
+    assert!(all_run_image(three, 3, release)?);
+    log_step("the new operator has changed nothing, and its conditions name the way");
 
-    let before = pod_restarts(three)?;
-    three.patch(CLUSTER, r#"{"spec":{"podLabels":{"restarted":"yes"}}}"#)?;
-    await_image(three, 3, FULL_STOP_RELEASE)?;
-    assert!(pod_restarts(three)?[0].split(' ').all(|uid| !before[0].contains(uid)));
-    three_app.write("managed")?;
-    log_step("the members are restarted on their own image");
-
-    assert_new_image_is_held_back(three)?;
-    three_app.write("held")?;
-    log_step("the new image is held back");
-
-    three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
-    set_tag(single, "dev")?;
-    three.await_reason(CLUSTER, "Progressing", "Hibernated", TIMEOUT)?;
-    assert_eq!(three.field_of_pods(MEMBERS, ".metadata.name")?, "");
-    three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
-    for (namespace, replicas, application) in [(three, 3, &mut three_app), (single, 1, &mut single_app)] {
-        await_image(namespace, replicas, "dev")?;
+    for (namespace, _) in clusters {
+        namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
+        namespace.await_reason(CLUSTER, "Progressing", "Hibernated", TIMEOUT)?;
+        assert_eq!(namespace.field_of_pods(MEMBERS, ".metadata.name")?, "");
+        namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
+    }
+    for ((namespace, replicas), application) in clusters.into_iter().zip(&mut applications) {
+        await_image(namespace, replicas as usize, "dev")?;
         namespace.ready("tenant/acme")?;
         namespace.await_highest_level("store")?;
-        application.write("migrated")?;
+        application.write("upgraded")?;
         application.assert_served("dev")?;
         assert_eq!(Credentials::of(namespace, "acme")?.token, application.credentials.token);
     }
     assert_eq!(three.voters("store")?, voters);
-    log_step("the members are migrated, and the first token reads every record");
+    log_step("the members are upgraded, and the first token reads every record");
 
     loads.iter_mut().for_each(RunningLoad::end);
-    for (mut application, load) in [three_app, single_app].into_iter().zip(loads) {
+    for (application, load) in applications.iter_mut().zip(loads) {
         load.verify()?;
         application.verify_backup(bucket)?;
     }
-    log_step("no write is lost, and new backups are restored");
+    log_step("no write is lost, and the backups are restored");
     Ok(())
 }
 
-/// Checks that status and an event explain the upgrade steps, and that a deleted pod is recreated with the release's image.
-fn assert_new_image_is_held_back(namespace: &Namespace) -> Result<()> {
-    let before = pod_restarts(namespace)?;
+/// Returns what the new operator must not change below the floor: the members' pods and template, the agent's pod, and the token.
+fn running_state(namespace: &Namespace) -> Result<Vec<String>> {
+    let mut state = pod_restarts(namespace)?.to_vec();
+    state.push(namespace.field("statefulset/store-s0", ".spec.template")?);
+    state.push(namespace.field_of_pods(AGENT, ".metadata.uid")?);
+    state.push(Credentials::of(namespace, "acme")?.token);
+    Ok(state)
+}
+
+/// Sets the new image and edits the Tenant. Checks that the conditions and an event report the wait, and name the release's ways.
+fn assert_edits_wait(application: &Application<'_>, release: &str) -> Result<()> {
+    let namespace = application.namespace;
     set_tag(namespace, "dev")?;
-    namespace.await_reason(CLUSTER, "Ready", "StopRequired", TIMEOUT)?;
+    namespace.patch("tenant/acme", r#"{"spec":{"quota":{"keys":900000}}}"#)?;
+
+    // The condition has the new generation only after a whole reconcile.
+    namespace.await_condition(CLUSTER, "Degraded", "True")?;
+    let message = namespace.await_reason(CLUSTER, "Degraded", "StopRequired", TIMEOUT)?.message;
+    let offers_rolling = message.contains(&format!("install the operator {}", previous_release()));
+    assert_eq!(offers_rolling, release != FIRST_RELEASE, "{message}");
+    assert!(message.contains("set spec.maintenance.hibernated to true"), "{message}");
     wait::until_true("an event lists the upgrade steps", TIMEOUT, || {
         let events = namespace.kubectl(&["get", "events", "--field-selector=reason=StopRequired"])?;
         Ok(events.contains("spec.maintenance.hibernated"))
     })?;
-    assert_eq!(pod_restarts(namespace)?, before);
-    namespace.kubectl(&["delete", "pod", "store-s0-1"])?;
-    namespace.await_field("pod/store-s0-1", ".status.containerStatuses[0].ready", "true")?;
-    assert!(all_run_image(namespace, 3, FULL_STOP_RELEASE)?);
+    namespace.await_condition(CLUSTER, "Available", "True")?;
+
+    namespace.await_reason("tenant/acme", "Ready", "StopRequired", TIMEOUT)?;
+    if application.first_point.is_some() {
+        namespace.await_reason("kvbackup/store", "Ready", "StopRequired", TIMEOUT)?;
+    }
     Ok(())
 }

@@ -27,7 +27,7 @@ use self::{
 };
 use crate::{
     error::{Error, ErrorKind, chain},
-    expiry,
+    expiry, floor,
     kvbackup::{repository_ca::RepositoryCa, workload::is_hibernated},
     runtime::{
         caches::triggers::Queues,
@@ -147,6 +147,11 @@ async fn run_agent(
     now: Timestamp,
 ) -> Activity {
     let backup = validated.backup;
+    // An agent of this release cannot read such a cluster, so the one that runs must stay.
+    if let Some(cause) = cluster.and_then(floor::obstacle) {
+        return Activity::StopRequired(cause);
+    }
+
     // The pods only delay a later change, so this failure must not report a working backup as stopped. The next poll repeats the attempt.
     if let Err(error) = agent::delete_ended_pods(context, backup).await {
         tracing::warn!(backup = backup.name_any(), error = %chain(&error), "cannot delete the agent's ended pods");

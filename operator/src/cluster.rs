@@ -28,7 +28,6 @@ mod simulator;
 mod spec_hash;
 mod status;
 mod steady_state;
-mod stop_all;
 mod validate;
 mod window;
 

@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod config;
 pub mod error;
 mod expiry;
+mod floor;
 pub mod hash;
 pub mod health;
 mod http_server;

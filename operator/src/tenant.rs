@@ -211,12 +211,13 @@ async fn report_failure(
 fn requeue_after(tenant: &Tenant, report: &StatusReport) -> Option<Duration> {
     let retry = match (&report.acceptance, &report.progress, &report.credentials) {
         (Acceptance::Unknown(_) | Acceptance::Failed(_), _, _) => Some(CLUSTER_RETRY),
-        (Acceptance::Paused | Acceptance::Hibernated | Acceptance::Restoring(_) | Acceptance::Standby(_), _, _) => None,
+        (Acceptance::Paused | Acceptance::StopRequired(_), _, _) => None,
+        (Acceptance::Hibernated | Acceptance::Restoring(_) | Acceptance::Standby(_), _, _) => None,
         (Acceptance::Accepted, ConfigProgress::Lagging(_), _) => Some(LAGGING_MEMBER_RETRY),
         (Acceptance::Accepted, ConfigProgress::NotStored, _) | (Acceptance::Accepted, _, CredentialsState::Pending(_)) => {
             Some(SIGNING_KEY_RETRY)
         }
-        (_, _, CredentialsState::NotOwned(_) | CredentialsState::Failed(_) | CredentialsState::Overdue) => Some(USER_ACTION_RETRY),
+        (_, _, CredentialsState::NotOwned(_) | CredentialsState::Failed(_)) => Some(USER_ACTION_RETRY),
         (Acceptance::Rejected(_), _, CredentialsState::Pending(_)) => report.stored.as_ref().map(|_| USER_ACTION_RETRY),
         (_, _, CredentialsState::Written) => None,
     };

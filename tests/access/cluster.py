@@ -37,7 +37,7 @@ class Cluster(contextlib.ExitStack):
         self.api = self.enter_context(api_server(directory / "api"))
         subprocess.run([ROOT / "dev/cluster/api-server", "control", directory / "api"], check=True)
         self.http = self.enter_context(self.api.http())
-        flags = ["--node-image=kvnode:0.4.0", "--backup-image=kvbackup:0.4.0", "--namespace=default"]
+        flags = ["--node-image=kvnode:dev", "--backup-image=kvbackup:dev", "--namespace=default"]
         flags += ["--service-account=operator", "--pod-name=operator", "--health-listen=127.0.0.1:0", "--metrics-listen=127.0.0.1:0"]
         log, environment = self.enter_context((directory / "operator.log").open("w")), {"KUBECONFIG": self.api.kubeconfig, **environment}
         self.watched = ["default"]
@@ -84,7 +84,7 @@ class Cluster(contextlib.ExitStack):
         environment = {"LD_PRELOAD": str(self.resolver), "POD_NETWORK": self.network}
         node.start([built("kvnode"), f"--peer-listen={address}:{node.peer}", STABLE_LEADER, *as_flags(node.listen_settings(), flags)], env=environment)
         self.callback(node.kill)
-        container = {"name": "kvnode", "image": "kvnode:0.4.0", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}
+        container = {"name": "kvnode", "image": "kvnode:dev", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}
         ready = {"type": "Ready", "status": "True", "lastTransitionTime": pod["metadata"]["creationTimestamp"]}
         self.patch(f"pods/{member}/status", status={"phase": "Running", "podIP": address, "conditions": [ready], "containerStatuses": [container]})
         self.patch(f"persistentvolumeclaims/data-{member}/status", status={"phase": "Bound", "capacity": {"storage": "1Gi"}})

@@ -88,13 +88,12 @@ def test_claims_select_grants(member, provider, claims, expected):
     assert member.grants(provider.sign(**claims)) == expected
 
 
-@pytest.mark.parametrize(("flags", "expected"), [((), "ci"), (("--max-level=6",), 403)])
-def test_grant_requires_all_of_its_claims_and_its_feature_level(tmp_path, provider, flags, expected):
+def test_grant_requires_all_of_its_claims(tmp_path, provider):
     holder = {"issuer": "corp", "claim": "repository", "value": "shop/web", "requiredClaims": [{"claim": "ref", "value": "main"}]}
-    with Member(tmp_path, [{"name": "ci", "oidc": holder}], flags=flags) as member:
+    with Member(tmp_path, [{"name": "ci", "oidc": holder}]) as member:
         member.configure(issuers=[entry(provider)])
         tokens = [provider.sign(repository=name, ref=ref) for name, ref in [("shop/web", "main"), ("shop/web", "fix"), ("fork", "main")]]
-        wait_for("the grant", lambda: member.grants(tokens[0]) == expected)
+        wait_for("the grant", lambda: member.grants(tokens[0]) == "ci")
         assert [member.grants(token) for token in tokens[1:]] == [403, 403]
 
 

@@ -70,9 +70,3 @@ def test_weak_password_stops_the_start(tmp_path, password):
 def test_misplaced_password_is_not_quoted(tmp_path, source):
     printed = failed_start(group_with(tmp_path, {"app": b""}, lambda _: source))
     assert ("grants[1].passwordFrom" in printed, SHORTEST in printed) == (True, False), printed
-
-
-def test_password_waits_for_its_feature_level_and_other_grants_do_not(tmp_path):
-    with group_with(tmp_path, FILES, flags=["--max-level=7"]) as group:
-        assert group.admin("GET", "tenants/acme").json()["grantRevisions"].keys() == {"admin"}
-        assert "wait for a higher feature level" in group.members[0].log.read_text()

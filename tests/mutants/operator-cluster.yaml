@@ -165,13 +165,6 @@ find: "group.reaches_majority().then(|| remove(dead))"
 replace: "Some(remove(dead))"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::plan::membership::"]
 ---
-name: a-newer-image-joins-members-of-0-1
-proves: no pod starts a newer image beside members of 0.1.0
-file: operator/src/cluster/stop_all.rs
-find: "observed.members.len() > 1"
-replace: "observed.members.len() > 7"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::release_0_1::newer_image_is_not_rolled_out_to_running_members"]
----
 name: a-pod-that-was-ready-is-recreated
 proves: a pod that has been ready is not recreated, even if the spec has changed
 file: operator/src/cluster/plan/recreate.rs
@@ -363,12 +356,12 @@ replace: ""
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, pod_on_deleted_node_is_force_deleted_only_if_safe]
 ---
 name: a-shard-is-added-beside-old-members
-proves: shards are added only when the members forward requests
+proves: no shard is added to a cluster below the floor
 file: operator/src/cluster/shards.rs
 find: |2-
-  first.level >= Some(LEVEL_SHARDS)
+  level >= LEVEL_FLOOR
 replace: |2-
-  first.level.is_some()
+  level >= 1
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::shards::"]
 ---
 name: a-shard-with-data-is-left-out
@@ -390,8 +383,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "old_key_is_drop
 name: a-signing-key-signs-before-members-have-it
 proves: a new signing key signs only after every member reports it
 file: operator/src/cluster/pki/signing_key/plan.rs
-find: "LoadedKeys::Unreported | LoadedKeys::NoResponse => true,"
-replace: "LoadedKeys::Unreported | LoadedKeys::NoResponse => false,"
+find: "LoadedKeys::NoResponse => true,"
+replace: "LoadedKeys::NoResponse => false,"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "new_key_signs_only_after_every_member_reports_it"]
 ---
 name: a-spec-that-cannot-run-is-rolled-out
@@ -597,20 +590,6 @@ replace: |2-
       let owner
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::pki::store::tests"]
 ---
-name: migrated-members-fall-back-to-0-1
-proves: the fallback of a rollout never returns to 0.1.0 once a newer image may have started
-file: operator/src/cluster/plan/migration.rs
-find: "release_0_1::is_image(observed, &good.image)"
-replace: "good.image.is_empty()"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::release_0_1::failed_upgrade_is_rolled_back_only_by_the_user"]
----
-name: one-shard-unlocks-the-token-key
-proves: members get token.key only when every shard can forward their tokens
-file: operator/src/cluster/pki/access.rs
-find: "levels.iter().all(has_level)"
-replace: "levels.iter().any(has_level)"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "token_key_waits_until"]
----
 name: only-cached-pods-get-an-owner
 proves: a pod that is missing from the cache is also deleted with its KvCluster while the StatefulSet is being replaced
 file: operator/src/cluster/execute/volumes.rs
@@ -624,13 +603,6 @@ file: operator/src/cluster/plan/tls.rs
 find: "advertised == input.desired && mode_time.is_some_and(|time| time <= input.now)"
 replace: "advertised == input.desired && mode_time.is_some()"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::plan::tls"]
----
-name: pods-of-0-1-are-outdated
-proves: the upgrade of the operator restarts no member of 0.1.0
-file: operator/src/cluster/observe/release_0_1.rs
-find: "Some(spec_hash(&pod_fields_of_0_1(spec), image))"
-replace: "Some(spec_hash_of_0_1(&pod_fields_of_0_1(spec), image))"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::release_0_1::newer_operator_keeps_pods_and_image"]
 ---
 name: pods-without-a-statefulset-are-not-members
 proves: a Secret that members use is not recreated because the StatefulSet is missing

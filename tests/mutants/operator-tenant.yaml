@@ -139,8 +139,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, stale_la
 name: suspension-removes-grants
 proves: the suspension of an unreadable Tenant keeps its grants
 file: operator/src/tenant/cleanup/orphan.rs
-find: '&report.extras()'
-replace: '&Default::default()'
+find: 'TenantRequest::from(stored)'
+replace: 'TenantRequest::from(stored.config.clone())'
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, tenants_survive_restores]
 ---
 name: tenant-adopts-the-secret-of-another

@@ -65,7 +65,7 @@ pub struct OidcIssuer {
     )))]
     pub audience: String,
 
-    /// The claim that holds the audience, such as `client_id` in Cognito's access tokens. Needs feature level 7. Default `aud`.
+    /// The claim that holds the audience, such as `client_id` in Cognito's access tokens. Default `aud`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub audience_claim: Option<String>,

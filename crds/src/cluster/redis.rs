@@ -11,7 +11,7 @@ use crate::{quantity::Quantity, rules};
 pub struct Redis {
     /// Whether members serve Redis clients on port 6379, and each Secret with a token has `redisUrl`. Default false.
     ///
-    /// The port shares `service`, `tls` and `networkPolicy.dataFrom` with the data port. It needs members of 0.4.0 or newer.
+    /// The port shares `service`, `tls` and `networkPolicy.dataFrom` with the data port.
     pub enabled: bool,
 
     /// Whether Redis clients may run Lua scripts, which most libraries for locks and rate limits need. Default true.
@@ -20,7 +20,7 @@ pub struct Redis {
     /// A fixed size above which a hash, set or sorted set is stored in pages, from 1 to 8Mi. By default, the members decide for each tenant.
     ///
     /// A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value, and HSCAN, SSCAN
-    /// and ZSCAN return it in parts. The field has no effect below feature level 8, which needs members of 0.5.0 or newer.
+    /// and ZSCAN return it in parts.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("redis.pageAbove", "1", "8Mi")))]
     pub page_above: Option<Quantity>,
@@ -29,7 +29,7 @@ pub struct Redis {
     /// and RQ.
     ///
     /// A command, transaction or script that changes such a key may exceed its tenant's quota by half, so that a full queue loses no job.
-    /// A list replaces the default. The field needs members of 0.6.0 or newer.
+    /// A list replaces the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), inner(length(max = 128)), extend("x-kubernetes-validations" = rules::rule(
         "self.all(pattern, pattern.matches('^[-!#-&(-+.-:<-~]+$'))",

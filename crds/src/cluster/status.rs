@@ -143,7 +143,7 @@ pub struct ShardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
 
-    /// The group's feature level, which limits the features in use. It never falls.
+    /// The group's feature level, which limits the features in use. It never falls. 0 stands for release 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<u32>,
 

@@ -211,7 +211,7 @@ pub struct Maintenance {
 
     /// While true, the feature level does not rise, so that you can downgrade to the previous release. Default false.
     ///
-    /// Requests that need a higher level are rejected. A level that has risen never falls.
+    /// Requests that need a higher level are rejected. A level that has risen never falls. A level below 10 cannot be held.
     pub hold_level: bool,
 
     /// Members started before this time are restarted, one at a time and the primary last, like `kubectl rollout restart` for a Deployment.

@@ -44,7 +44,7 @@ pub struct Grant {
     #[schemars(with = "OidcHolder")]
     pub oidc: Option<OidcHolder>,
 
-    /// An existing Secret with a random password, which clients send in place of a token. Needs feature level 8.
+    /// An existing Secret with a random password, which clients send in place of a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PasswordSource")]
     pub password_from: Option<PasswordSource>,
@@ -110,7 +110,7 @@ pub struct OidcHolder {
     #[schemars(length(min = 1, max = 256))]
     pub value: String,
 
-    /// Up to 8 further claims that the token must have as well. Needs feature level 7. Default: none.
+    /// Up to 8 further claims that the token must have as well. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub required_claims: Vec<RequiredClaim>,

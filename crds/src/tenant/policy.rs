@@ -73,7 +73,7 @@ pub struct TenantLimits {
     /// The longest key in characters (Unicode scalar values), from 1 to 8192. Default: the cluster's, or else
     /// 512, or 8192 with the Redis port.
     ///
-    /// A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher. Above 2048 it needs feature level 8.
+    /// A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 8_192))]
     pub max_key_length: Option<u32>,

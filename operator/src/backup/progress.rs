@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_api::backup::{AgentReport, ClusterPeriod, Failure, FailureReason, MAX_LISTED};
+use kvfleet_api::backup::{AgentStatus, ClusterPeriod, Failure, FailureReason, MAX_LISTED};
 use kvfleet_crds::{
     backup::EarlierCluster,
     conditions::{ConditionType, Observation, Reason},
@@ -26,13 +26,13 @@ type Process = (Option<String>, Option<i32>);
 
 pub struct Response {
     pub process: Process,
-    pub status: AgentReport,
+    pub status: AgentStatus,
 }
 
 #[derive(Default)]
 pub struct Progress {
     /// The time of the last poll, and the status or the reason why there is none.
-    last_poll: Option<(Timestamp, Result<AgentReport, String>)>,
+    last_poll: Option<(Timestamp, Result<AgentStatus, String>)>,
     /// The time up to which every tenant is backed up.
     point: Option<Timestamp>,
     /// The last process that reported a point for every tenant.
@@ -218,7 +218,7 @@ pub fn whole_seconds(millis: u64) -> Option<Timestamp> {
     Timestamp::from_second(i64::try_from(millis / 1_000).ok()?).ok()
 }
 
-fn reported_point(status: &AgentReport, now: Timestamp) -> Option<Timestamp> {
+fn reported_point(status: &AgentStatus, now: Timestamp) -> Option<Timestamp> {
     let point = now.checked_sub(Duration::from_millis(status.lag_ms?));
     Some(point.unwrap_or_default().max(Timestamp::UNIX_EPOCH))
 }

@@ -34,6 +34,8 @@ pub enum Activity {
     Stopped(Reason, String),
     /// No agent runs until this KvRestore has promoted a tenant.
     Standby(String),
+    /// The cluster is below the floor, so an agent is neither changed nor polled. Holds the cause.
+    StopRequired(String),
 }
 
 impl Activity {
@@ -71,6 +73,11 @@ pub fn update(status: &mut KvBackupStatus, activity: &Activity, progress: &Progr
     let (current, max_lag) = match activity {
         Activity::Running { max_lag } => (progress.condition(*max_lag), *max_lag),
         Activity::Stopped(reason, message) => (Observation::new(ConditionType::CURRENT, false, *reason, message), Duration::ZERO),
+        Activity::StopRequired(cause) => {
+            let message = format!("a running agent continues, but the operator neither updates nor monitors it: {cause}");
+            let current = Observation::new(ConditionType::CURRENT, ConditionStatus::Unknown, Reason::STOP_REQUIRED, message);
+            (current, Duration::ZERO)
+        }
         Activity::Standby(restore) => {
             // A standby has no writes of its own, so the lag counts from the promotion.
             status.behind_since = None;
@@ -100,9 +107,10 @@ pub fn update(status: &mut KvBackupStatus, activity: &Activity, progress: &Progr
     current
 }
 
-/// Sets the conditions to `observations`, followed by Ready, which has the reason of the first that is false.
+/// Sets the conditions to `observations`, followed by Ready, which has the reason of the first that is false or cannot be monitored.
 pub fn set_conditions(status: &mut KvBackupStatus, mut observations: Vec<Observation>, generation: Option<i64>, now: Timestamp) {
-    let ready = match observations.iter().find(|observation| observation.status == ConditionStatus::False) {
+    let is_cause = |observation: &&Observation| observation.status == ConditionStatus::False || observation.reason == Reason::STOP_REQUIRED;
+    let ready = match observations.iter().find(is_cause) {
         Some(cause) => Observation::new(ConditionType::READY, false, cause.reason, &cause.message),
         None => Observation::new(
             ConditionType::READY,

@@ -1,8 +1,10 @@
 //! Step 4: applies the built objects and executes one step of the plan.
 //!
 //! An error skips the parts that depend on the failed one, and is returned in the [`Outcome`] for status to report. While the cluster is
-//! paused, certificates are still renewed and a [`survivor`] is still selected, but other differences are only recorded.
+//! paused, certificates are still renewed and a [`survivor`] is still selected, but other differences are only recorded. A cluster below
+//! the floor is treated likewise, except for the changes in [`below_floor`].
 
+mod below_floor;
 mod client_service;
 mod metadata;
 pub mod objects;
@@ -18,15 +20,13 @@ use kvfleet_crds::cluster::{CertificateUsage, Formation};
 use super::{
     execute::{claims::release_retained, settings, trust::ClientDemand},
     objects::Objects,
-    observe::{Observed, pods::has_members},
+    observe::{Observed, floor, pods::has_members},
     outcome::{AuthOutcome, Outcome},
     pki::{self, Origin, issuers::uses_service_accounts},
-    plan::{input::PlanInput, next_steps},
+    plan::{Step, input::PlanInput, next_steps},
     reconcile_state::ReconcileState,
     runnable,
-    shard::shard,
-    stop_all,
-    validate::{Validated, check_redis, check_tenancy, check_window, default_image},
+    validate::{Validated, check_tenancy, check_window, default_image},
 };
 use crate::{error::Error, runtime::context::Context};
 
@@ -51,13 +51,10 @@ pub async fn apply(
     outcome.error = outcome
         .error
         .or(release_error)
+        .or(floor::error(observed))
         .or(runnable::check(&observed.cluster.spec).err())
         .or(check_tenancy(&observed.cluster.spec, &context.config).err())
-        .or(check_window(&observed.cluster.spec, observed.now).err())
-        .or(outcome.validated.as_ref().and_then(|validated| {
-            let redis = check_redis(&observed.cluster.spec, shard(&observed.status), &validated.image);
-            validated.check_held_back(observed).and(redis).err()
-        }));
+        .or(check_window(&observed.cluster.spec, observed.now).err());
     outcome
 }
 
@@ -75,25 +72,38 @@ async fn apply_built(
     }
     if observed.cluster.spec.maintenance.paused {
         outcome.step = next_steps(&PlanInput::of(observed, &objects.spec_hash)).pop();
-        match Box::pin(check_while_paused(context, &validated, observed, state, &objects)).await {
+        let drifted = match Box::pin(keep_serving(context, &validated, observed, state, &objects)).await {
+            Ok(()) => Box::pin(objects::drifted(context, &objects)).await,
+            Err(error) => Err(error),
+        };
+        match drifted {
             Ok(drifted) => outcome.drifted = drifted,
             Err(error) => outcome.error = Some(error),
         }
         if observed.formation() == Formation::Formed {
             outcome.settings_error = settings::compare(&validated, observed, &state.settings).await.err();
         }
+    } else if observed.stop_required.is_some() {
+        // These two steps only change status.
+        let step = next_steps(&PlanInput::of(observed, &objects.spec_hash)).pop();
+        outcome.step = step.filter(|step| matches!(step, Step::Hibernate | Step::MarkFormed));
+        let served = Box::pin(keep_serving(context, &validated, observed, state, &objects)).await;
+        let changed = Box::pin(below_floor::run(context, &validated, observed, state, &objects)).await;
+        outcome.error = changed.and(served).err();
     } else {
         let origin = if has_members(observed) { Origin::Running } else { Origin::New };
         let secrets = Box::pin(ensure_secrets(context, &validated, observed, state, origin)).await;
         outcome = Box::pin(steps::run(context, &validated, observed, state, objects, secrets)).await;
         report_upgrade(context, &validated, observed, state).await;
     }
-    match Box::pin(optional::ensure(context, &validated, observed, &spec_hash, &mut state.optional)).await {
-        Ok(drifted) if observed.cluster.spec.maintenance.paused => outcome.drifted.extend(drifted),
-        Ok(_) => {}
-        Err(error) => outcome.error = outcome.error.or(Some(error)),
+    if observed.stop_required.is_none() {
+        match Box::pin(optional::ensure(context, &validated, observed, &spec_hash, &mut state.optional)).await {
+            Ok(drifted) if observed.cluster.spec.maintenance.paused => outcome.drifted.extend(drifted),
+            Ok(_) => {}
+            Err(error) => outcome.error = outcome.error.or(Some(error)),
+        }
     }
-    if !observed.cluster.spec.maintenance.paused {
+    if !observed.defers_changes() {
         let patched = Box::pin(metadata::ensure(context, &validated, observed)).await;
         outcome.error = outcome.error.or(patched.err());
     }
@@ -114,21 +124,21 @@ async fn apply_built(
     outcome
 }
 
-/// Renews certificates if members exist, selects the survivor, and returns the objects that differ from the spec without writing them.
-async fn check_while_paused(
+/// Renews certificates if members exist, and selects the survivor. Runs while all other changes wait.
+async fn keep_serving(
     context: &Context,
     validated: &Validated,
     observed: &Observed,
     state: &mut ReconcileState,
     objects: &Objects,
-) -> Result<Vec<String>, Error> {
+) -> Result<(), Error> {
     if has_members(observed) {
         ensure_secrets(context, validated, observed, state, Origin::Running).await?;
     }
     if observed.shard == 0 {
         Box::pin(survivor::apply_while_paused(context, &objects.client_service)).await?;
     }
-    objects::drifted(context, objects).await
+    Ok(())
 }
 
 /// Checks the Secrets unless the last check still holds. It is void if there is no admin client, a certificate is unusable, or the PVCs
@@ -184,7 +194,10 @@ async fn report_upgrade(context: &Context, validated: &Validated, observed: &Obs
     if !is_newer || std::mem::replace(&mut state.upgrade_reported, true) {
         return;
     }
-    let note = stop_all::upgrade_note(observed, &validated.image, &default);
+    let note = format!(
+        "the operator's default image is {default}, but the members run {}: set spec.image.tag to upgrade",
+        validated.image
+    );
     let cluster = observed.cluster.as_ref();
     context.event(cluster, EventType::Normal, "UpgradeAvailable", "Upgrade", note).await;
 }

@@ -2,11 +2,11 @@
 //!
 //! State that must be persisted before any step is executed is added to `observed.status`.
 
-use kvfleet_crds::cluster::{Formation, ShardStatus};
+use kvfleet_crds::cluster::{Formation, KnownImage, ShardStatus};
 
 use super::{
     objects::template,
-    observe::{Observed, blockers::PodBlocker, volumes::Volumes},
+    observe::{Observed, blockers::PodBlocker, floor, pods::running_image, volumes::Volumes},
     plan::{
         Step,
         input::{Drift, PlanInput},
@@ -20,6 +20,7 @@ use super::{
 
 /// Updates the rollout, the volume change and the pod counts in status. Returns the fallback spec if pods must not use the current one.
 pub fn update_status(observed: &mut Observed, validated: &Validated, blockers: &[PodBlocker]) -> Option<Validated> {
+    forget_level_below_floor(observed);
     let volume_change = Volumes::of(observed).change_status();
     if let Some(shard) = observed.status.shards.iter_mut().find(|shard| shard.index == observed.shard) {
         shard.volume_change = volume_change;
@@ -47,7 +48,30 @@ pub fn update_status(observed: &mut Observed, validated: &Validated, blockers: &
     template::restore(validated, rollout::fallback(observed, &desired.hash)?)
 }
 
-/// Returns the steps of this reconcile, and records a restart or a switchover among them in status. `spec_hash` is the hash of the current spec.
+/// Prepares a stopped shard below the floor to start with the spec's image on all members.
+///
+/// Its level is unknown until they report it. Its last good template is no fallback, because any member may upgrade its data, even if it
+/// never responds.
+fn forget_level_below_floor(observed: &mut Observed) {
+    let Some(level) = floor::level_below(observed) else { return };
+    let image = running_image(observed);
+    let Some(shard) = observed.status.shards.first_mut() else { return };
+    shard.level = None;
+    shard.supported_level = None;
+    let rollout = shard.rollout.get_or_insert_default();
+    rollout.last_good = None;
+
+    // The operator of 0.1.0 recorded no images.
+    if level == floor::LEVEL_OF_0_1 && rollout.images.is_empty() {
+        rollout.images.extend(image.map(|image| KnownImage {
+            image,
+            highest_level: level,
+            format: 1,
+        }));
+    }
+}
+
+/// Returns the steps of this reconcile, and records a restart or a switchover among them in status. `spec_hash` is the current spec's hash.
 pub fn steps(observed: &mut Observed, spec_hash: &str, drift: Drift) -> Vec<Step> {
     let steps = next_steps(&PlanInput {
         drift,

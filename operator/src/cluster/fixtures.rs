@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::apis::meta::v1::ObjectMeta};
-use kvfleet_api::admin::{LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, Role};
+use kvfleet_api::admin::{LEVEL_FLOOR, LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, Role};
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     cluster::PodDefaults,
@@ -80,6 +80,7 @@ pub(super) fn observed(spec: &str) -> Observed {
         admin: None,
         fetch_error: None,
         restarting: None,
+        stop_required: None,
     }
 }
 
@@ -151,9 +152,12 @@ pub(crate) fn report(ordinal: u64, role: Role) -> MemberReport {
             })
             .collect(),
         change: None,
-        level: Some(2),
+        level: Some(LEVEL_FLOOR),
         level_held_by: Vec::new(),
-        supported_levels: LevelRange { lowest: 1, highest: 2 },
+        supported_levels: LevelRange {
+            lowest: 1,
+            highest: LEVEL_FLOOR,
+        },
         storage_used: 25 << 20,
         disk: None,
         tenants: 2,

@@ -139,7 +139,11 @@ impl Moves {
         }
         // A shard that was never formed has no stage, and would block the promotion if it stayed.
         let removes_unformed = has_surplus && admin::is_unformed(shards.last()?);
-        let hold = hold(context, cluster).or_else(|| if removes_unformed { None } else { standby_hold(context, cluster) });
+        let stop_required = shards.first()?.stop_required.clone();
+        let is_below_floor = stop_required.is_some();
+        let below_floor = stop_required.map(|message| Blocker::new(Reason::STOP_REQUIRED.as_str(), message));
+        let hold = below_floor.or_else(|| hold(context, cluster));
+        let hold = hold.or_else(|| if removes_unformed { None } else { standby_hold(context, cluster) });
         let mut plan = plan(&MoveInput {
             spec: &KvClusterSpec {
                 shards: kept.cast_signed(),
@@ -175,8 +179,8 @@ impl Moves {
         self.waiting = plan.waiting.unwrap_or(self.waiting);
         Some(Poll {
             removed: self.remove_if_due(context, shards.last()?, &plan.empty).await,
-            // The Job's certificate follows status, so it exists from the second poll on.
-            needs_job: was_active && is_copying,
+            // The Job's certificate follows status, so it exists from the second poll on. Its image cannot work below the floor.
+            needs_job: was_active && is_copying && !is_below_floor,
             started,
             plan,
         })

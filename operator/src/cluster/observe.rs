@@ -13,6 +13,7 @@ pub mod colocation;
 pub mod data_loss;
 pub mod fenced;
 pub mod fetch;
+pub mod floor;
 pub mod hibernation;
 pub mod live_claims;
 pub mod members;
@@ -21,7 +22,6 @@ pub mod nodes;
 pub mod pod_defaults;
 pub mod pod_state;
 pub mod pods;
-pub mod release_0_1;
 pub mod sizing;
 pub mod stateful_set;
 pub mod volumes;
@@ -75,6 +75,8 @@ pub struct Observed {
     pub fetch_error: Option<Error>,
     /// The pod that was restarted last, until its replacement is ready.
     pub restarting: Option<String>,
+    /// The result of [`floor::stop_required`] for all shards. While it is set, the plan is not executed.
+    pub stop_required: Option<String>,
 }
 
 /// The observed state of another shard.
@@ -95,6 +97,11 @@ impl Observed {
         let admin = self.admin.as_ref()?;
         let address = member.pod_info.as_ref()?.address?;
         Some((admin, address))
+    }
+
+    /// Whether changes of the spec wait, because the cluster is paused or below the floor. Certificates are still renewed.
+    pub fn defers_changes(&self) -> bool {
+        self.cluster.spec.maintenance.paused || self.stop_required.is_some()
     }
 
     /// The PVCs of all shards.
@@ -210,9 +217,7 @@ impl Member {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LoadedAccess {
     Files(Box<AccessReport>),
-    /// The member's release predates these files.
-    Unsupported,
-    /// The member did not respond.
+    /// The member did not report them.
     Unknown,
 }
 
@@ -220,7 +225,7 @@ impl LoadedAccess {
     pub fn report(&self) -> Option<&AccessReport> {
         match self {
             LoadedAccess::Files(report) => Some(report),
-            LoadedAccess::Unsupported | LoadedAccess::Unknown => None,
+            LoadedAccess::Unknown => None,
         }
     }
 }

@@ -10,7 +10,6 @@ mod fixtures;
 pub mod group;
 pub mod input;
 pub mod membership;
-mod migration;
 pub mod rebuild;
 mod recreate;
 pub mod restart;
@@ -184,7 +183,7 @@ fn pending(input: &PlanInput) -> Step {
             input.remedy()
         ));
     }
-    Step::RecordIntent(blank)
+    input.formation_blocker.clone().map_or(Step::RecordIntent(blank), Step::Wait)
 }
 
 fn intended(input: &PlanInput) -> Step {

@@ -107,9 +107,7 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
             // The user may lack a permission that the operator has.
             sim.class_problem = checked.err().filter(|problem| !matches!(problem, ClassProblem::Forbidden(_)));
             let mut steps = report::describe_steps(sim, config)?;
-            if shard >= desired || moves.iter().any(|planned| planned.from == shard) {
-                steps.extend(report::after_moves(&edited, shard));
-            }
+            steps.extend(report::removal(&edited, shard));
             if (requested..desired).contains(&shard) {
                 steps.push(format!(
                     "stops here: the volumes hold {running} shards: set shards to {running} before you lower it"

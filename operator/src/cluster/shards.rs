@@ -10,7 +10,7 @@ use std::{
 use futures::future::join_all;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{Api, ResourceExt, runtime::events::EventType};
-use kvfleet_api::admin::{LEVEL_SHARDS, MemberReport};
+use kvfleet_api::admin::{LEVEL_FLOOR, MemberReport};
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     cluster::Formation,
@@ -23,7 +23,7 @@ use super::{
     initial_restore,
     moves::{MoveJob, Moves, removal},
     objects::build,
-    observe::{Claim, Observed, SiblingShard, claims, fetch::fetch, members::primary, volumes::Volumes},
+    observe::{Claim, Observed, SiblingShard, claims, fetch::fetch, floor, volumes::Volumes},
     outcome::Outcome,
     plan::{Step, rollout::is_rolling, volumes::classes},
     reconcile_state::ReconcileState,
@@ -181,6 +181,10 @@ impl Shards {
         }
         let mut shards = join_all(fetches).await;
         link_siblings(&mut shards);
+        let stop_required = floor::stop_required(&shards);
+        for observed in &mut shards {
+            observed.stop_required.clone_from(&stop_required);
+        }
         shards
     }
 }
@@ -254,10 +258,16 @@ fn is_added(observed: &Observed) -> bool {
 /// Returns the number of shards to run. A shard that may hold tenants always runs: otherwise its tenants would be recreated, empty, on
 /// another.
 ///
-/// Shards are added only once the members of shard 0 can forward requests. Older members would reject the tenants of other shards.
+/// Shards are added only once shard 0 has reached the floor, and no other is below it.
 fn running_count(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim], is_being_removed: impl Fn(u32) -> bool) -> u32 {
-    let forwards = status.shards.first().is_some_and(|first| first.level >= Some(LEVEL_SHARDS));
-    let allowed = if forwards { desired_count(cluster) } else { 1 };
+    let has_level = status.shards.first().is_some_and(|first| first.level.is_some());
+    let may_grow = has_level
+        && status
+            .shards
+            .iter()
+            .filter_map(|shard| shard.level)
+            .all(|level| level >= LEVEL_FLOOR);
+    let allowed = if may_grow { desired_count(cluster) } else { 1 };
     let recorded = status.shards.iter().map(|shard| shard.index);
     let highest = recorded.chain(last_with_data(cluster, status, claims)).max();
     let required = highest.unwrap_or(0).saturating_add(1).min(MAX_SHARDS);
@@ -296,27 +306,15 @@ fn count_mismatch(observed: &Observed, step: Option<&Step>, running: u32) -> Opt
              To remove shards, lower it afterwards"
         ));
     }
-    // A rollout in progress may bring the required feature level.
     let is_idle = step.is_some_and(|step| step.is_done() || *step == Step::MarkFormed);
     if running >= desired || observed.shard + 1 != running || !is_idle {
         return None;
     }
-    if shard(&observed.status).is_some_and(|own| own.level >= Some(LEVEL_SHARDS)) {
-        return Some(Error::Pending(format!(
-            "shard {running} is added when its previous pods and volume claims have been deleted"
-        )));
-    }
-    let needs = format!("{desired} shards need feature level {LEVEL_SHARDS}");
-    match primary(observed).and_then(|(leader, _)| leader.report.as_ref()) {
-        Some(leader) if leader.supported_levels.highest < LEVEL_SHARDS => invalid(format!(
-            "{needs}, which kvnode {} does not support: set spec.image to a newer one",
-            leader.version
-        )),
-        Some(leader) if leader.level < Some(LEVEL_SHARDS) && observed.cluster.spec.maintenance.hold_level => {
-            invalid(format!("{needs}: set maintenance.holdLevel to false"))
-        }
-        _ => Some(Error::Pending(format!("{needs}: the others are added when shard 0 has reached it"))),
-    }
+    let message = match shard(&observed.status).and_then(|own| own.level) {
+        Some(_) => format!("shard {running} is added when its previous pods and volume claims have been deleted"),
+        None => "the other shards are added when shard 0 serves".to_owned(),
+    };
+    Some(Error::Pending(message))
 }
 
 #[cfg(test)]

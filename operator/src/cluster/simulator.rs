@@ -21,13 +21,14 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::ResourceExt;
+use kvfleet_api::admin::LEVEL_FLOOR;
 use kvfleet_crds::{KvCluster, KvClusterStatus, names::ClusterNames};
 
 use super::{
     decide,
     execute::{settings, stateful_set::keep_claim_template},
     objects::build,
-    observe::{Observed, PodInfo, classes::ClassProblem, pod_state::PodState, stateful_set::StatefulSetInfo},
+    observe::{Observed, PodInfo, classes::ClassProblem, floor, hibernation, pod_state::PodState, stateful_set::StatefulSetInfo},
     outcome::Outcome,
     plan::{Step, input::Drift},
     runnable::or_last_good,
@@ -56,8 +57,8 @@ pub struct Simulator {
     pub term: u64,
     /// The group's feature level and data format. Every member supports both.
     pub versions: (u32, u32),
-    /// Images that contain release 0.1.0.
-    pub images_of_0_1: BTreeSet<String>,
+    /// The images whose members serve below the floor, each with its highest level. That is 0 for release 0.1.0.
+    pub old_images: BTreeMap<String, u32>,
     pub settings: settings::AppliedSettings,
     /// UIDs of pods that are frozen in their state and do not respond.
     pub down: BTreeSet<Option<String>>,
@@ -77,7 +78,7 @@ pub struct Simulator {
     serial: u64,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct SimStatefulSet {
     pub info: StatefulSetInfo,
     pub image: Option<String>,
@@ -148,8 +149,8 @@ impl Simulator {
             replacement: None,
             join_seconds: 0,
             term: 1,
-            versions: (1, 1),
-            images_of_0_1: BTreeSet::new(),
+            versions: (LEVEL_FLOOR, 1),
+            old_images: BTreeMap::new(),
             settings: None,
             down: BTreeSet::new(),
             cordoned: BTreeSet::new(),
@@ -170,6 +171,9 @@ impl Simulator {
     pub fn decide(&self, config: &Config) -> Result<Decision, Error> {
         let mut observed = self.observe();
         let validated = or_last_good(validate(&observed, config)?, &observed)?;
+        if observed.stop_required.is_some() {
+            return Ok(self.decide_below_floor(observed, validated));
+        }
         let mut objects = build(&validated);
         if let Some(last_good) = decide::update_status(&mut observed, &validated, &[]) {
             objects.stateful_set = build(&last_good).stateful_set;
@@ -192,6 +196,30 @@ impl Simulator {
         })
     }
 
+    /// Decides the next steps as `apply::below_floor` does.
+    fn decide_below_floor(&self, observed: Observed, validated: Validated) -> Decision {
+        let mut set = self.set.clone().unwrap_or_default();
+        let mut steps = Vec::new();
+        if let Some(replicas) = floor::scale_to(&observed) {
+            set.info.replicas = replicas;
+            steps.push(Step::StatefulSet);
+        }
+        if self.leader.is_some() && floor::is_level_released(&observed) && settings::differ(&validated, &self.settings) {
+            steps.push(Step::Settings);
+        }
+        steps.push(if hibernation::is_stopped(&observed) {
+            Step::Hibernate
+        } else {
+            Step::Converged
+        });
+        Decision {
+            observed,
+            validated,
+            set,
+            steps,
+        }
+    }
+
     /// Performs only the first `writes` writes of a reconcile, so that tests can simulate a crash.
     pub fn execute(&mut self, mut decision: Decision, writes: usize) {
         let Some(writes) = writes.checked_sub(1) else { return };
@@ -202,7 +230,7 @@ impl Simulator {
         if writes > decision.steps.len() {
             decision.observed.status = self.status.clone();
             let outcome = Outcome {
-                error: decision.validated.check_held_back(&decision.observed).err(),
+                error: floor::error(&decision.observed),
                 validated: Some(decision.validated),
                 step: decision.steps.pop(),
                 unavailable_for: Duration::MAX,
@@ -239,6 +267,12 @@ impl Simulator {
         self.disks
             .get(&ordinal)
             .filter(|_| works && pod.state == PodState::Running && !pod.deleting)
+    }
+
+    /// Returns the highest level of the pod's image, if that is an old one.
+    fn old_level(&self, ordinal: u32) -> Option<u32> {
+        let pod = self.pods.get(&ordinal)?;
+        self.old_images.get(pod.image.as_ref().or(pod.container_image.as_ref())?).copied()
     }
 
     fn is_live(&self, member: &SimMember) -> bool {

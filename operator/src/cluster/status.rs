@@ -36,7 +36,7 @@ use serde_json::json;
 use self::conditions::ConditionInputs;
 use super::{
     observe::{
-        Observed, PollResult, blockers,
+        Observed, PollResult, blockers, floor,
         members::{is_primary_confirmed, membership, none_responded, primary, version},
         pods::running_image,
         volumes::Volumes,
@@ -83,6 +83,8 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
     });
     let storage_bytes = outcome.validated.as_ref().map(|validated| validated.storage_bytes);
     let (level, supported_level) = members::levels(observed, old_shard);
+    // The record keeps the cluster below the floor while its members are down, and tells the other controllers.
+    let level = observed.stop_required.as_ref().and_then(|_| floor::level_below(observed)).or(level);
     let members = members::members(observed, old_shard, storage_bytes, usage_due);
     let inputs = ConditionInputs::new(observed, outcome, formation, &members);
     let mut observations = inputs.observations();

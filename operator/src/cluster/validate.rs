@@ -7,18 +7,14 @@ use kube::ResourceExt;
 use kvfleet_api::admin::Settings;
 use kvfleet_crds::{
     KvCluster, KvClusterSpec,
-    cluster::{FromNamespaces, PodDefaults, ShardStatus, TlsMode, WhenDeleted},
-    names::{ClusterNames, LEVEL_REDIS},
+    cluster::{FromNamespaces, PodDefaults, TlsMode, WhenDeleted},
+    names::ClusterNames,
     variant_name,
 };
 use kvfleet_units::{duration, quantity};
 
 use super::observe::{Observed, claims::cluster_id, pod_defaults, pods::running_image, sizing::size, volumes::Volumes};
-use super::{
-    notation::keep_in_use,
-    stop_all::{self, HeldBack},
-    window::Window,
-};
+use super::{notation::keep_in_use, window::Window};
 use crate::{
     config::{Config, split_image},
     error::Error,
@@ -65,15 +61,6 @@ pub struct Validated {
     pub operator_namespace: String,
     /// The remaining fields. Quantities and durations keep the notation of the running pods while their values are equal.
     pub spec: KvClusterSpec,
-    /// The parts of the stored spec that 0.1.0 members cannot run, and that the fields above omit.
-    pub held_back: HeldBack,
-}
-
-impl Validated {
-    /// Fails with the error of [`stop_all::check`] while a part of the spec is held back.
-    pub fn check_held_back(&self, observed: &Observed) -> Result<(), Error> {
-        stop_all::check(observed, &self.held_back, &self.image)
-    }
 }
 
 /// Resolves the defaults and validates the spec.
@@ -89,7 +76,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     })?;
     let generation = cluster.metadata.generation.unwrap_or_default();
     let limits = &spec.limits;
-    let mut settings = Settings {
+    let settings = Settings {
         generation: u64::try_from(generation).unwrap_or_default(),
         log_level: variant_name(&spec.logging.level),
         sweep_interval_ms: milliseconds("expiry.sweepInterval", spec.expiry.sweep_interval.as_str())?,
@@ -116,13 +103,8 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         (Some(TlsMode::Required), Some(TlsMode::Required)) => TlsMode::Required,
         _ => TlsMode::Optional,
     };
-    let (mut image, image_pull_policy) = image(observed, config);
-    let held_image = stop_all::kept_image(observed, &image).map(|kept| std::mem::replace(&mut image, kept));
-    let mut running_spec = keep_in_use(observed, &image);
-    let held_back = HeldBack {
-        image: held_image,
-        fields: stop_all::restrict(observed, &image, &mut running_spec, &mut settings),
-    };
+    let (image, image_pull_policy) = image(observed, config);
+    let running_spec = keep_in_use(observed, &image);
     let pod_defaults = pod_defaults::of(observed);
     Ok(Validated {
         namespace: cluster.namespace().unwrap_or_default(),
@@ -146,7 +128,6 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         data_protocols,
         operator_namespace: config.namespace.clone(),
         spec: running_spec,
-        held_back,
     })
 }
 
@@ -206,26 +187,6 @@ pub fn check_window(spec: &KvClusterSpec, now: Timestamp) -> Result<(), Error> {
                 window.schedule
             ),
         })
-}
-
-/// Fails if a shard that runs `image` is known not to serve Redis clients. Separate from [`validate`], because it still serves REST.
-pub fn check_redis(spec: &KvClusterSpec, shard: Option<&ShardStatus>, image: &str) -> Result<(), Error> {
-    if !spec.redis.enabled {
-        return Ok(());
-    }
-    let Some(shard) = shard else { return Ok(()) };
-    let mut images = shard.rollout.iter().flat_map(|rollout| &rollout.images);
-    let remedy = if images.any(|known| known.image == image && known.highest_level < LEVEL_REDIS) {
-        format!("set spec.image to a newer one than {image}")
-    } else if spec.maintenance.hold_level && shard.level.is_some_and(|level| level < LEVEL_REDIS) {
-        "set maintenance.holdLevel to false".to_owned()
-    } else {
-        return Ok(());
-    };
-    Err(Error::InvalidSpec {
-        field: "redis.enabled",
-        problem: format!("the Redis port needs feature level {LEVEL_REDIS}: {remedy}"),
-    })
 }
 
 fn milliseconds(field: &'static str, text: &str) -> Result<u64, Error> {

@@ -10,7 +10,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
 };
 use kube::ResourceExt;
-use kvfleet_api::backup::{Failure, FailureReason, RestoreStatus};
+use kvfleet_api::backup::{Failure, FailureReason, RestoreReport};
 use kvfleet_crds::names::BACKUP_APPLICATION;
 
 use super::job::{self, EXIT_USAGE};
@@ -24,7 +24,7 @@ const MAX_MESSAGE_CHARS: usize = 600;
 pub struct JobOutcome {
     pub time: Option<Time>,
     /// `None` if the pod is gone or wrote no report.
-    pub report: Option<RestoreStatus>,
+    pub report: Option<RestoreReport>,
     /// `None` if the Job succeeded. Otherwise the first failure of the report, or one that describes how the Job ended.
     pub failure: Option<Failure>,
 }
@@ -80,10 +80,10 @@ fn is_held_by_sidecar(pod: &Pod) -> bool {
 }
 
 /// Returns the report of a pod that has ended, such as an attempt that the Job retries.
-pub fn report(pod: &Pod) -> Option<RestoreStatus> {
-    let report: RestoreStatus = serde_json::from_str(termination(pod)?.message.as_ref()?).ok()?;
+pub fn report(pod: &Pod) -> Option<RestoreReport> {
+    let report: RestoreReport = serde_json::from_str(termination(pod)?.message.as_ref()?).ok()?;
     // A JSON log line, which the kubelet uses if there is no report, would parse as an empty report.
-    (report != RestoreStatus::default()).then_some(report)
+    (report != RestoreReport::default()).then_some(report)
 }
 
 /// Formats a failure for a condition or an event.

@@ -37,7 +37,7 @@ pub enum PollError {
     TooLarge,
 }
 
-/// Returns the `AgentReport` of an agent, the `RestoreStatus` of a restore or drill, or the `MoverStatus`.
+/// Returns the `AgentStatus` of an agent, the `RestoreReport` of a restore or drill, or the `MoverStatus`.
 pub async fn status<T: DeserializeOwned>(pod: &Pod) -> Result<T, PollError> {
     // The address of a pod that has ended may belong to another pod.
     let status = pod.status.as_ref().filter(|status| status.phase.as_deref() == Some("Running"));

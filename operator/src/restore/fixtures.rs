@@ -21,7 +21,7 @@ pub const FROM_BACKUP: &str = "from: {backupRef: daily}";
 pub fn observed(spec: &str) -> Observed {
     let mut cluster = cluster("");
     let status = cluster.status.as_mut().unwrap();
-    status.shards[0].level = Some(kvfleet_api::backup::LEVEL_BACKUP);
+    status.shards[0].level = Some(kvfleet_api::admin::LEVEL_FLOOR);
     let available = "[{type: Available, status: 'True', reason: R, message: m, lastTransitionTime: '2026-01-01T00:00:00Z'}]";
     status.conditions = serde_yaml::from_str(available).unwrap();
     let restore =
@@ -29,7 +29,7 @@ pub fn observed(spec: &str) -> Observed {
     let cluster = Some(Arc::new(cluster));
     Observed {
         restore: Arc::new(serde_yaml::from_str(&restore).unwrap()),
-        claim: Claim::Unsupported,
+        claim: Claim::Unneeded,
         backup_cluster: cluster.clone(),
         cluster,
         backup: Some(Arc::new(backup(BUCKET))),

@@ -4,7 +4,7 @@ use std::{collections::HashMap, fmt, sync::Arc};
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::ResourceExt;
-use kvfleet_api::backup::RestoreStatus;
+use kvfleet_api::backup::RestoreReport;
 use kvfleet_crds::{
     KvRestore,
     conditions::{ConditionType, is_true},
@@ -75,7 +75,7 @@ impl StandbyMetrics {
     }
 
     /// Records a report. A new entry also drops those of deleted and promoted standbys.
-    pub fn record(&self, restore: &KvRestore, progress: &RestoreStatus) {
+    pub fn record(&self, restore: &KvRestore, progress: &RestoreReport) {
         let Some(tenants) = progress.standby.as_ref().and_then(followed_tenants) else {
             return;
         };

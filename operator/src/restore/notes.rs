@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kvfleet_api::backup::{CONSENT_NOTE, LEVEL_RESTORE_NOTES, NoteRequest, approval_note};
+use kvfleet_api::backup::{CONSENT_NOTE, NoteRequest, approval_note};
 use kvfleet_crds::{KvCluster, KvRestore};
 use serde_json::{Value, json};
 
@@ -48,9 +48,6 @@ impl ConsentNotes {
         let Some(cluster) = cluster.filter(|cluster| is_acknowledged(restore, cluster)) else {
             return Claim::Failed("the KvCluster does not have that id".to_owned());
         };
-        if lacks_notes(&cluster) {
-            return Claim::Unsupported;
-        }
 
         let own = json!(uid);
         match store(context, &cluster, restore, CONSENT_NOTE.to_owned(), &own).await {
@@ -64,7 +61,7 @@ impl ConsentNotes {
     ///
     /// A Job or pod that comes back from a backup runs with another pod uid and is never the current Job, so it gets no approval.
     pub async fn decide(&mut self, context: &Context, observed: &Observed, pod: &Pod) -> Result<(), Error> {
-        let Some(cluster) = observed.cluster.as_deref().filter(|cluster| !lacks_notes(cluster)) else {
+        let Some(cluster) = observed.cluster.as_deref() else {
             return Ok(());
         };
         if self.decided_pod == pod.metadata.uid {
@@ -80,12 +77,6 @@ impl ConsentNotes {
         self.decided_pod = pod.uid();
         Ok(())
     }
-}
-
-/// Whether shard 0 is known to be below the feature level of notes.
-fn lacks_notes(cluster: &KvCluster) -> bool {
-    let first = cluster.status.as_ref().and_then(|status| status.shards.first());
-    first.and_then(|shard| shard.level).is_some_and(|level| level < LEVEL_RESTORE_NOTES)
 }
 
 /// Stores a note unless it exists, and returns the stored value.

@@ -13,7 +13,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::ResourceExt;
-use kvfleet_api::backup::RestoreStatus;
+use kvfleet_api::backup::RestoreReport;
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, backup::PodSettings, restore::KvRestoreStatus};
 
 use super::orphans::Orphans;
@@ -48,8 +48,6 @@ pub enum Claim {
     Recorded,
     /// Shard 0 has the claim of an earlier KvRestore with the same name and spec.
     Taken,
-    /// Shard 0 is below the feature level of notes.
-    Unsupported,
     /// Nothing is known, for this reason.
     Failed(String),
 }
@@ -57,7 +55,7 @@ pub enum Claim {
 impl Claim {
     /// Returns the time after which to try again.
     pub fn retry_delay(&self) -> Option<Duration> {
-        matches!(self, Claim::Unsupported | Claim::Failed(_)).then_some(CLAIM_RETRY)
+        matches!(self, Claim::Failed(_)).then_some(CLAIM_RETRY)
     }
 }
 
@@ -226,12 +224,12 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub struct ProgressPoller {
     pod_uid: Option<String>,
-    last: Option<(Instant, Result<RestoreStatus, PollError>)>,
+    last: Option<(Instant, Result<RestoreReport, PollError>)>,
 }
 
 impl ProgressPoller {
     /// Returns the pod's report, which is at most [`POLL_INTERVAL`] old.
-    pub async fn get(&mut self, pod: &Pod) -> Result<RestoreStatus, PollError> {
+    pub async fn get(&mut self, pod: &Pod) -> Result<RestoreReport, PollError> {
         if self.pod_uid != pod.metadata.uid {
             self.pod_uid = pod.uid();
             self.last = None;

@@ -22,6 +22,7 @@ use super::{
     observe::{ANNOTATION_INPUTS, ANNOTATION_STANDBY, Observed, POLL_INTERVAL},
     validate::{Blocker, Validated, is_repeated_promotion},
 };
+use crate::floor;
 use crate::kvbackup::{
     job::{is_lost, is_misplaced, is_outdated, is_starting},
     outcome::{self, JobOutcome},
@@ -68,6 +69,9 @@ impl Step<'_> {
 
 pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker>) -> Step<'a> {
     let has_changed = |used: Option<&String>| validated.as_ref().is_ok_and(|validated| Some(&validated.inputs_hash) != used);
+    // A Job of this release cannot work below the floor, so one that runs is neither replaced nor repeated.
+    let below_floor = observed.cluster.as_deref().and_then(floor::obstacle);
+    let below_floor = below_floor.map(|cause| Step::Wait(Blocker::waiting(format!("no Job is started or changed: {cause}"))));
     if let Some(job) = observed.job.as_deref() {
         let pod = outcome::last_pod(job, &observed.pods);
         // An edit of the cluster may fix a pod that is rejected or cannot be scheduled.
@@ -78,6 +82,9 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
         let has_old_template = desired.is_some_and(|desired| is_outdated(job, &desired));
         let outcome = outcome::outcome(job, &observed.pods);
         let has_succeeded = outcome.as_ref().is_some_and(|outcome| outcome.failure.is_none());
+        if let Some(wait) = below_floor {
+            return outcome.map_or(wait, |outcome| Step::Record(job, Box::new(outcome)));
+        }
         if !has_succeeded && let Some(mode) = observed.restore.spec.standby {
             let is_stale = has_old_template || has_changed(job.annotations().get(ANNOTATION_INPUTS));
             let needs_restart = pod.is_some_and(is_lost) || (is_stale && !is_loading(observed));
@@ -134,6 +141,9 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
         } else {
             Step::Wait(Blocker::waiting("the KvCluster is not formed yet: see its conditions"))
         };
+    }
+    if let Some(wait) = below_floor {
+        return wait;
     }
     // A valid standby comes before every other restore, and Tenants wait for it regardless of its conditions.
     if observed.restore.spec.standby.is_some() {
@@ -294,6 +304,18 @@ mod tests {
         assert_eq!(next(&observed), "follow");
         Arc::make_mut(observed.cluster.as_mut().unwrap()).spec.priority_class_name = Some("high".to_owned());
         assert_eq!(next(&observed), "replace");
+    }
+
+    #[test]
+    fn cluster_below_the_floor_keeps_its_job_and_gets_no_new_one() {
+        let mut observed = observed(FROM_BACKUP);
+        observed.job = Some(Arc::new(current_job(&observed)));
+        let cluster = Arc::make_mut(observed.cluster.as_mut().unwrap());
+        cluster.spec.priority_class_name = Some("high".to_owned());
+        cluster.status.as_mut().unwrap().shards[0].level = Some(9);
+        assert!(next(&observed).contains("is below feature level 10"), "{}", next(&observed));
+        observed.job = None;
+        assert!(next(&observed).contains("is below feature level 10"), "{}", next(&observed));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use kube::ResourceExt;
-use kvfleet_api::backup::{LEVEL_STANDBY, RestoreStatus};
+use kvfleet_api::backup::RestoreReport;
 use kvfleet_crds::{KvCluster, conditions::Reason, restore::StandbyMode};
 use serde_json::{Value, json};
 
@@ -24,7 +24,6 @@ fn cluster(observed: &mut Observed) -> &mut KvCluster {
 fn new_standby() -> Observed {
     let mut observed = observed(&format!("from: {{backupRef: daily, clusterId: {OTHER_ID}}}, standby: Follow"));
     await_restore(&mut observed, "undo");
-    cluster(&mut observed).status.as_mut().unwrap().shards[0].level = Some(LEVEL_STANDBY);
     observed
 }
 
@@ -110,10 +109,6 @@ fn standby_needs_a_waiting_cluster_at_its_level_and_another_source() {
             |cluster| cluster.status.as_mut().unwrap().cluster_id = Some(OTHER_ID.to_owned()),
             Reason::INVALID_SPEC,
         ),
-        (
-            |cluster| cluster.status.as_mut().unwrap().shards[0].level = Some(LEVEL_STANDBY - 1),
-            Reason::LEVEL_TOO_LOW,
-        ),
     ] {
         let mut observed = new_standby();
         assert_eq!(next(&observed), "start");
@@ -182,7 +177,7 @@ fn standby_is_current_only_if_every_tenant_is() {
 fn standby_without_a_report_is_not_current_and_keeps_its_points() {
     for outcome in [
         Outcome::Running(Err(PollError::Timeout)),
-        Outcome::Running(Ok(RestoreStatus::default())),
+        Outcome::Running(Ok(RestoreReport::default())),
         Outcome::Running(Ok(serde_json::from_value(json!({"standby": {}})).unwrap())),
         Outcome::Starting { cause: None },
         Outcome::Started(ID.to_owned()),

@@ -7,7 +7,7 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
-use kvfleet_api::backup::{FailureReason, MAX_LISTED, RestoreStatus};
+use kvfleet_api::backup::{FailureReason, MAX_LISTED, RestoreReport};
 use kvfleet_crds::{
     KvRestore,
     conditions::{ConditionType, Observation, Reason, find, transition},
@@ -44,7 +44,7 @@ pub enum Outcome {
     Starting {
         cause: Option<String>,
     },
-    Running(Result<RestoreStatus, PollError>),
+    Running(Result<RestoreReport, PollError>),
     Ended {
         result: Box<JobOutcome>,
         /// The number of attempts that failed before this one.
@@ -237,7 +237,7 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
 }
 
 /// Ignores the report of an attempt that has not found its tenants yet, which would hide those that earlier attempts restored.
-fn set_progress(status: &mut KvRestoreStatus, report: &RestoreStatus) {
+fn set_progress(status: &mut KvRestoreStatus, report: &RestoreReport) {
     // The warnings of earlier attempts stay, because their tenants do.
     for warning in report.warnings.iter().map(|warning| truncated(warning)) {
         if !status.warnings.contains(&warning) && status.warnings.len() < MAX_LISTED {
@@ -269,7 +269,7 @@ fn set_result(status: &mut KvRestoreStatus, JobOutcome { report, failure, .. }: 
         }
         None => {}
     }
-    let reported = report.map(|last| last.report.failures).filter(|failures| !failures.is_empty());
+    let reported = report.map(|last| last.failures).filter(|failures| !failures.is_empty());
     let failures = reported.unwrap_or_else(|| Vec::from_iter(failure));
     status.failures = entries(&failures);
 }
@@ -324,7 +324,7 @@ mod tests {
         plan::{Step, plan},
     };
 
-    fn ended(report: Option<RestoreStatus>) -> Outcome {
+    fn ended(report: Option<RestoreReport>) -> Outcome {
         let failure = report.as_ref().and_then(|report| report.failures.first().cloned());
         Outcome::Ended {
             result: Box::new(JobOutcome {
@@ -342,7 +342,7 @@ mod tests {
         let reasons = "RepositoryUnreachable AccessDenied ClusterUnavailable LevelTooLow NoBackup AmbiguousSource PointNotCovered \
                        TenantNotEmpty OtherOwner TargetNotFound WrongKey Damaged InsufficientSpace InvalidArgument Internal";
         for reason in reasons.split_whitespace() {
-            let report: RestoreStatus = serde_json::from_value(json!({"failures": [{"reason": reason, "message": "m"}]})).unwrap();
+            let report: RestoreReport = serde_json::from_value(json!({"failures": [{"reason": reason, "message": "m"}]})).unwrap();
             let is_transient = report.failures[0].reason.is_transient();
             let observed = observed(FROM_BACKUP);
             let mut restore = KvRestore::clone(&observed.restore);

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use kube::ResourceExt;
-use kvfleet_api::backup::{JobConsent, LEVEL_BACKUP, LEVEL_STANDBY};
+use kvfleet_api::backup::JobConsent;
 use kvfleet_crds::{
     KvCluster, KvRestore,
     backup::Repository,
@@ -93,7 +93,7 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
     check_running(cluster)?;
     // A standby follows and promotes each shard separately, so one that is down must not stop the others.
     if spec.standby.is_none() || !observed.restore.has_started_in(cluster) {
-        check_serving(cluster, spec.standby.map_or(LEVEL_BACKUP, |_| LEVEL_STANDBY))?;
+        check_serving(cluster)?;
     }
     let (repository, source_id) = source(observed, cluster)?;
     let invalid = |error| Blocker::new(Reason::INVALID_SPEC, chain(&error));
@@ -188,7 +188,7 @@ fn check_running(cluster: &KvCluster) -> Result<(), Blocker> {
 }
 
 /// Requires every shard, because any of them may hold a target tenant.
-fn check_serving(cluster: &KvCluster, level: u32) -> Result<(), Blocker> {
+fn check_serving(cluster: &KvCluster) -> Result<(), Blocker> {
     let name = cluster.name_any();
     let status = cluster.status.clone().unwrap_or_default();
     let is_available = find(&status.conditions, ConditionType::AVAILABLE).is_some_and(|own| own.status == ConditionStatus::True.as_str());
@@ -206,16 +206,7 @@ fn check_serving(cluster: &KvCluster, level: u32) -> Result<(), Blocker> {
             "tenants of the KvCluster {name} are moving: the restore starts when these moves are cancelled or committed"
         )));
     }
-    match status.shards.iter().find(|shard| shard.level < Some(level)) {
-        Some(shard) => Err(Blocker::new(
-            Reason::LEVEL_TOO_LOW,
-            format!(
-                "shard {} of the KvCluster {name} is below feature level {level}: upgrade its image, and clear maintenance.holdLevel",
-                shard.index
-            ),
-        )),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 /// A move whose tenant has left cannot be cancelled, and may stay blocked. The members refuse to restore only that tenant meanwhile.
@@ -276,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn restore_needs_every_shard_at_the_backup_level() {
+    fn restore_needs_every_shard() {
         for (change, expected) in [
             ((|cluster| cluster.spec.shards = 2) as fn(&mut KvCluster), Reason::WAITING),
             (
@@ -285,10 +276,6 @@ mod tests {
             ),
             (|cluster| cluster.spec.maintenance.paused = true, Reason::WAITING),
             (|cluster| cluster.status.as_mut().unwrap().conditions.clear(), Reason::WAITING),
-            (
-                |cluster| cluster.status.as_mut().unwrap().shards[0].level = Some(5),
-                Reason::LEVEL_TOO_LOW,
-            ),
         ] {
             let mut observed = observed(FROM_BACKUP);
             change(Arc::make_mut(observed.cluster.as_mut().unwrap()));

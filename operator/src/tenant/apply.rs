@@ -14,12 +14,8 @@ mod store;
 
 use super::{
     observe::fetch::TenantObservation,
-    plan::{self, Plan, Source, input::PlanInput},
-    status::{
-        outcome::ApplyOutcome,
-        stored::{self, UPGRADE_RETRY},
-    },
-    validate::rejection::unsupported_limits,
+    plan::Plan,
+    status::{outcome::ApplyOutcome, stored},
 };
 
 /// Returns `None` if there is nothing to report.
@@ -32,13 +28,5 @@ pub async fn execute(observed: &TenantObservation<'_>, plan: Plan) -> Option<App
         Plan::Store(desired, source) => (desired, source),
     };
     let result = Box::pin(store::store(observed, &desired, &source)).await;
-
-    // Only the write shows that members of 0.1.0 do not support a limit. The Tenant is then rejected, and gets its fallback.
-    if let (Source::Spec, Err(error)) = (&source, &result)
-        && let Some(rejection) = unsupported_limits(error, &desired.validated.limits)
-    {
-        let fallback = plan::rejected(&PlanInput::of(observed), rejection);
-        return Some(Box::pin(execute(observed, fallback)).await?.or_requeue(UPGRADE_RETRY));
-    }
-    Some(stored::after_write(observed, &desired, source, result))
+    Some(stored::after_write(observed, source, result))
 }

@@ -10,7 +10,7 @@ pub mod orphan;
 use std::time::{Duration, Instant};
 
 use kube::{ResourceExt, runtime::events::EventType};
-use kvfleet_api::tenant::{TenantState, TenantStatus};
+use kvfleet_api::tenant::{TenantReport, TenantState};
 use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, names::ANNOTATION_FORMED, tenant::DeletionPolicy};
 
 use super::{
@@ -78,7 +78,7 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
             let confirmation = input.confirm().await?;
             // A retry after the deletion of the current copy must not delete an outdated one.
             let is_elsewhere = recorded_shard(tenant).is_some_and(|shard| shard != members.shard());
-            let is_outdated = |stored: &TenantStatus| is_elsewhere && stored.state == TenantState::Released;
+            let is_outdated = |stored: &TenantReport| is_elsewhere && stored.state == TenantState::Released;
             if let Some(stored) = observed
                 .lookup
                 .stored()
@@ -113,7 +113,7 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
 }
 
 /// Includes the data of a predecessor with the same namespace and name, which this Tenant would have adopted.
-fn owns_data(stored: &TenantStatus, names: &TenantNames) -> bool {
+fn owns_data(stored: &TenantReport, names: &TenantNames) -> bool {
     stored.config.owner == names.owner
 }
 

@@ -1,8 +1,8 @@
 //! Fixtures for the Tenant controller's unit tests.
 
 use kvfleet_api::{
-    access::{TenantAccess, TenantReport},
-    tenant::{TenantConfig, TenantLimits, TenantState, TenantStatus},
+    access::TenantAccess,
+    tenant::{TenantConfig, TenantLimits, TenantReport, TenantState},
     usage::Used,
 };
 use kvfleet_crds::{KvCluster, Tenant};
@@ -16,7 +16,7 @@ pub(super) fn cluster(spec: &str) -> KvCluster {
 
 /// Returns [`stored_tenant`] with the valid ones of these grants, which are written as in a Tenant's spec.
 pub(super) fn stored_with_grants(grants: &str) -> TenantReport {
-    let mut stored = TenantReport::from(stored_tenant());
+    let mut stored = stored_tenant();
     stored.access = resolve(&tenant("name: acme", &format!("grants: [{grants}]")), &TenantAccess::default()).access;
     stored.grant_revisions = stored.access.grants.iter().map(|grant| (grant.name.clone(), 815)).collect();
     stored
@@ -32,8 +32,8 @@ pub(super) fn tenant(metadata: &str, spec: &str) -> Tenant {
 }
 
 /// Returns the tenant that the members store for the Tenant `apps/acme`.
-pub(super) fn stored_tenant() -> TenantStatus {
-    TenantStatus {
+pub(super) fn stored_tenant() -> TenantReport {
+    TenantReport {
         name: "acme".to_owned(),
         id: 1,
         state: TenantState::Active,
@@ -49,5 +49,12 @@ pub(super) fn stored_tenant() -> TenantStatus {
         },
         credential_issued_at: 0,
         usage: Used::default(),
+        access: TenantAccess::default(),
+        grant_revisions: Default::default(),
+        own_token_since: Default::default(),
+        weight: Default::default(),
+        options: Default::default(),
+        origin: None,
+        departure: None,
     }
 }

@@ -18,7 +18,7 @@ pub async fn tenants_without_data(context: &Context, cluster: &KvCluster) -> Res
     let mut stored = HashSet::new();
     for shard in route::shards(cluster).filter(|shard| !route::is_stuck(cluster, *shard)) {
         let reports = ShardMembers::of(context, cluster, shard).await?.tenants().await?;
-        stored.extend(reports.into_iter().map(|report| (report.status.name, report.status.config.owner)));
+        stored.extend(reports.into_iter().map(|report| (report.name, report.config.owner)));
     }
     let keys = context.caches.tenant_keys(&key(cluster), None);
     let mut missing: Vec<_> = keys

@@ -1,7 +1,7 @@
 //! Names derived from a Tenant, computed once per reconcile.
 
 use kube::ResourceExt;
-use kvfleet_api::tenant::TenantStatus;
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     Tenant,
     names::{ClusterNames, credentials_secret, tenant_endpoint},
@@ -49,7 +49,7 @@ pub fn owner(tenant: &Tenant) -> String {
 }
 
 /// Returns whether `stored` belongs to this Tenant, by its own uid or by that of a predecessor whose tokens it has inherited.
-pub fn is_own(tenant: &Tenant, stored: &TenantStatus) -> bool {
+pub fn is_own(tenant: &Tenant, stored: &TenantReport) -> bool {
     let uid = Some(&stored.config.uid);
     let predecessor = tenant.status.as_ref().and_then(|status| status.predecessor_uid.as_ref());
     uid == tenant.metadata.uid.as_ref() || (uid == predecessor && stored.config.owner == owner(tenant))

@@ -15,7 +15,7 @@ use super::{
     observe::restores::AwaitedRestore,
     validate::{ValidatedTenant, acceptance::Acceptance, rejection::TenantRejection},
 };
-use crate::error::Error;
+use crate::{error::Error, floor};
 
 /// The decision of one reconcile.
 pub enum Plan {
@@ -61,8 +61,8 @@ pub fn plan(input: &PlanInput<'_>, checks: Checks) -> Plan {
         };
     };
 
-    if is_paused(cluster) && input.consent.is_ok() {
-        return Plan::Wait(Acceptance::Paused);
+    if let Some(deferral) = deferral(cluster).filter(|_| input.consent.is_ok()) {
+        return Plan::Wait(deferral);
     }
     if matches!(input.members, Members::Moving) {
         return Plan::Fail(Error::Moving);
@@ -110,18 +110,25 @@ fn without_finalizer(input: &PlanInput<'_>, error: Error) -> Plan {
     }
 }
 
-fn is_paused(cluster: &KvCluster) -> bool {
-    cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none()
+/// Returns the reason why the cluster takes no change of a Tenant now, if any.
+fn deferral(cluster: &KvCluster) -> Option<Acceptance> {
+    if cluster.metadata.deletion_timestamp.is_some() {
+        None
+    } else if cluster.spec.maintenance.paused {
+        Some(Acceptance::Paused)
+    } else {
+        floor::obstacle(cluster).map(Acceptance::StopRequired)
+    }
 }
 
 /// Whether the tenant is known to be missing or released. An active one is never held back, so that its access can always be revoked.
-/// Nothing is placed during a pause or a move.
+/// Nothing is placed during a pause or a move, or below the floor.
 pub fn needs_placement(input: &PlanInput<'_>, cluster: &KvCluster) -> bool {
-    if is_paused(cluster) {
+    if deferral(cluster).is_some() {
         return false;
     }
     match input.members {
-        Members::Reached(stored) => stored.is_none_or(|stored| stored.status.state != TenantState::Active),
+        Members::Reached(stored) => stored.is_none_or(|stored| stored.state != TenantState::Active),
         Members::Unavailable(_) | Members::Unreachable(_) => cluster.awaited_restore().is_some(),
         Members::Busy | Members::Moving => false,
     }

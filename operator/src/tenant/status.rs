@@ -60,8 +60,6 @@ pub async fn report(
     let ApplyOutcome {
         mut report,
         over_quota,
-        is_rotation_postponed: _,
-        is_access_postponed: _,
         failure,
     } = outcome;
     if over_quota {
@@ -179,7 +177,7 @@ async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Res
 
 fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Time) -> TenantStatus {
     let old = tenant.status.clone().unwrap_or_default();
-    let stored = report.stored.as_deref().map(|stored| &stored.status);
+    let stored = report.stored.as_deref();
     let has_cluster = !matches!(
         &report.acceptance,
         Acceptance::Rejected(TenantRejection { reason, .. }) if *reason == Reason::CLUSTER_NOT_FOUND || *reason == Reason::NAMESPACE_NOT_ALLOWED
@@ -217,7 +215,7 @@ fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Tim
         predecessor_uid: old.predecessor_uid,
         credentials: report.token.clone().or(old.credentials),
         credentials_secret: match &report.credentials {
-            CredentialsState::Written | CredentialsState::Overdue => Some(names.secret.clone()),
+            CredentialsState::Written => Some(names.secret.clone()),
             // Keep the name that was written last, so that the Secret is deleted if the spec names another.
             CredentialsState::Pending(_) | CredentialsState::NotOwned(_) | CredentialsState::Failed(_) => old.credentials_secret,
         },
@@ -243,6 +241,7 @@ fn accepted(report: &StatusReport) -> Observation {
         Acceptance::Restoring(restore) => (ConditionStatus::Unknown, Reason::RESTORING, restoring(restore)),
         Acceptance::Standby(restore) => (ConditionStatus::Unknown, Reason::STANDBY, standby(restore)),
         Acceptance::Paused => (ConditionStatus::Unknown, Reason::CLUSTER_PAUSED, paused()),
+        Acceptance::StopRequired(cause) => (ConditionStatus::Unknown, Reason::STOP_REQUIRED, stop_required(cause)),
         Acceptance::Failed(cause) => (ConditionStatus::Unknown, Reason::APPLY_FAILED, not_applied(cause)),
     };
     Observation::new(ConditionType::ACCEPTED, status, reason, message)
@@ -259,13 +258,6 @@ fn credentials_ready(tenant: &Tenant, report: &StatusReport) -> Observation {
                 "the Secret holds the tenant's name and endpoint".to_owned()
             },
         ),
-        CredentialsState::Overdue => (
-            ConditionStatus::False,
-            Reason::ROTATION_POSTPONED,
-            "credentials.rotateEvery is due, but the members cannot accept two tokens yet, so the current one stays valid: upgrade the \
-             KvCluster's image and clear its maintenance.holdLevel, or remove credentials.rotateEvery"
-                .to_owned(),
-        ),
         CredentialsState::Pending(cause) => (ConditionStatus::False, Reason::CREDENTIALS_PENDING, cause.clone()),
         CredentialsState::NotOwned(cause) => (ConditionStatus::False, Reason::SECRET_NOT_OWNED, cause.clone()),
         CredentialsState::Failed(cause) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(cause)),
@@ -275,10 +267,9 @@ fn credentials_ready(tenant: &Tenant, report: &StatusReport) -> Observation {
 
 fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
     let (status, reason, message) = match (&report.acceptance, &report.progress, &report.credentials) {
-        (Acceptance::Accepted, ConfigProgress::Enforced, CredentialsState::Written) => match (report.grants_problem(), postponed(report)) {
-            (Some((reason, message)), _) => (ConditionStatus::False, *reason, message.clone()),
-            (None, Some(message)) => (ConditionStatus::False, Reason::FEATURE_LEVEL_TOO_LOW, message),
-            (None, None) => (ConditionStatus::True, Reason::READY, enforced(tenant, report)),
+        (Acceptance::Accepted, ConfigProgress::Enforced, CredentialsState::Written) => match report.grants_problem() {
+            Some((reason, message)) => (ConditionStatus::False, *reason, message.clone()),
+            None => (ConditionStatus::True, Reason::READY, enforced(tenant, report)),
         },
         (Acceptance::Accepted, ConfigProgress::Lagging(members), _) => (
             ConditionStatus::False,
@@ -300,48 +291,24 @@ fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
         (Acceptance::Restoring(restore), _, _) => (ConditionStatus::False, Reason::RESTORING, restoring(restore)),
         (Acceptance::Standby(restore), _, _) => (ConditionStatus::False, Reason::STANDBY, standby(restore)),
         (Acceptance::Paused, _, _) => (ConditionStatus::False, Reason::CLUSTER_PAUSED, paused()),
+        (Acceptance::StopRequired(cause), _, _) => (ConditionStatus::False, Reason::STOP_REQUIRED, stop_required(cause)),
         (Acceptance::Failed(cause), _, _) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(cause)),
     };
     Observation::new(ConditionType::READY, status, reason, message)
 }
 
 fn enforced(tenant: &Tenant, report: &StatusReport) -> String {
-    let cap = match (tenant.spec.access, report.stored.as_ref().map(|stored| access(&stored.status))) {
+    let cap = match (tenant.spec.access, report.stored.as_ref().map(|stored| access(stored))) {
         (Access::ReadWrite, Some(Access::ReadOnly)) => ", but writes are refused while maintenance.readOnly of the KvCluster is true",
         _ => "",
     };
     // A restore can bring old records back, so the operator cannot know that none is left.
-    let max_ttl = report.stored.as_ref().and_then(|stored| stored.status.config.limits.ttl_max_ms);
+    let max_ttl = report.stored.as_ref().and_then(|stored| stored.config.limits.ttl_max_ms);
     let exemption = max_ttl.map_or(
         "",
         |_| "; records written before ttl.max was set or lowered may outlive it: `kubectl kv apply-max-ttl --dry-run` counts them",
     );
     format!("this configuration is in force on every member{cap}{exemption}")
-}
-
-/// Describes the fields that wait for a higher feature level, if there are any.
-fn postponed(report: &StatusReport) -> Option<String> {
-    let weight = report.postponed_weight.map(weight_postponed);
-    let consistency = report.postponed_consistency.map(consistency_postponed);
-    let fields: Vec<String> = weight.into_iter().chain(consistency).collect();
-    (!fields.is_empty()).then(|| format!("{}; the rest of the spec is in force", fields.join("; ")))
-}
-
-fn weight_postponed(weight: api::Weight) -> String {
-    format!(
-        "weight {weight} needs feature level {}, and is applied once the shard reaches it: upgrade the KvCluster's image and clear its \
-         maintenance.holdLevel, or set weight to 1",
-        api::LEVEL_WEIGHT
-    )
-}
-
-fn consistency_postponed(consistency: api::DefaultConsistency) -> String {
-    format!(
-        "consistency {} needs feature level {}, and reads stay linearizable until the shard reaches it: upgrade the KvCluster's image and \
-         clear its maintenance.holdLevel, or remove consistency",
-        consistency.as_str(),
-        api::LEVEL_OPTIONS
-    )
 }
 
 fn unavailable(cause: &str) -> String {
@@ -365,11 +332,15 @@ fn paused() -> String {
         .to_owned()
 }
 
+fn stop_required(cause: &str) -> String {
+    format!("the stored configuration stays in force, and no change is applied, not even a revocation: {cause}")
+}
+
 fn not_applied(cause: &str) -> String {
     format!("the Tenant is not fully applied; retrying: {cause}")
 }
 
-fn access(stored: &api::TenantStatus) -> Access {
+fn access(stored: &api::TenantReport) -> Access {
     match stored.config.limits.access {
         api::Access::ReadWrite => Access::ReadWrite,
         api::Access::ReadOnly => Access::ReadOnly,
@@ -377,7 +348,7 @@ fn access(stored: &api::TenantStatus) -> Access {
     }
 }
 
-fn quota(stored: &api::TenantStatus) -> ResolvedQuota {
+fn quota(stored: &api::TenantReport) -> ResolvedQuota {
     ResolvedQuota {
         storage: Quantity::from(stored.config.limits.quota_storage),
         keys: stored.config.limits.quota_keys,
@@ -385,7 +356,7 @@ fn quota(stored: &api::TenantStatus) -> ResolvedQuota {
 }
 
 /// Returns whether the rounded usage or the QuotaPressure condition differs from that in status.
-pub fn has_usage_changed(tenant: &Tenant, stored: &api::TenantStatus) -> bool {
+pub fn has_usage_changed(tenant: &Tenant, stored: &api::TenantReport) -> bool {
     let Some(status) = &tenant.status else { return true };
     let recorded = status.usage.as_ref();
     let message = pressure::observation(tenant, stored).map(|observation| observation.message);

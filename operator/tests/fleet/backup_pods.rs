@@ -16,18 +16,18 @@ use crate::{
     simulator::{FOREIGN, state::PROD},
 };
 
-const DAILY: &str = "daily";
-const AGENT: &str = "daily-backup";
+pub const DAILY: &str = "daily";
+pub const AGENT: &str = "daily-backup";
 
 /// Returns the object from the API server, or null. The simulator watches none of the objects of a backup.
-async fn read(run: &TestRun<'_>, kind: ObjectKind, name: &str) -> Result<Value> {
+pub async fn read(run: &TestRun<'_>, kind: ObjectKind, name: &str) -> Result<Value> {
     match run.rest.call("GET", &kind.path(&run.namespace, name), &Value::Null).await {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(Value::Null),
         result => Ok(result?),
     }
 }
 
-async fn wait_for(run: &TestRun<'_>, kind: ObjectKind, name: &str, goal: &str, predicate: impl Fn(&Value) -> bool) -> Result<Value> {
+pub async fn wait_for(run: &TestRun<'_>, kind: ObjectKind, name: &str, goal: &str, predicate: impl Fn(&Value) -> bool) -> Result<Value> {
     let deadline = Instant::now() + wait_timeout();
     loop {
         let object = read(run, kind, name).await?;
@@ -53,7 +53,7 @@ async fn create_cluster(run: &TestRun<'_>) -> Result<()> {
     run.wait_until(&converged).await
 }
 
-async fn create_backup(run: &TestRun<'_>) -> Result<Value> {
+pub async fn create_backup(run: &TestRun<'_>) -> Result<Value> {
     let spec = json!({ "clusterRef": { "name": PROD }, "repository": { "volume": { "claimName": "backups" } } });
     create(run, BACKUP, DAILY, json!({ "spec": spec })).await
 }

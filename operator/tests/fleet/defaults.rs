@@ -105,10 +105,25 @@ async fn new_cluster_gets_requests_and_priority_and_an_earlier_one_keeps_its_own
     ensure!(run.state.borrow().starts == 1, "a member was restarted");
 
     run.edit_cluster(json!({ "priorityClassName": "missing" })).await?;
-    run.wait_for_degraded("RolloutStuck", "the PriorityClass missing does not exist")
-        .await?;
+    run.wait_for("a stuck rollout or an eviction", &|state| {
+        let is_evicted = state.get(POD, MEMBER).is_none_or(|current| current.uid() != pod.uid());
+        is_evicted || state.get(CLUSTER, PROD).is_some_and(|cluster| cluster.has_reason("RolloutStuck"))
+    })
+    .await?;
     ensure!(run.get(POD, MEMBER)?.uid() == pod.uid(), "the member was evicted");
-    Ok(())
+    run.wait_for_degraded("RolloutStuck", "the PriorityClass missing does not exist")
+        .await
+}
+
+#[tokio::test]
+async fn existing_cluster_is_exposed_only_with_a_tls_mode() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::new(&fleet, 0).await?;
+    start(&run, json!({})).await?;
+    let service = json!({ "type": "NodePort" });
+    let result = run.edit_cluster(json!({ "service": service })).await;
+    assert!(result.is_err_and(|error| format!("{error:#}").contains("while tls.mode is unset")));
+    run.edit_cluster(json!({ "service": service, "tls": { "mode": "Required" } })).await
 }
 
 #[tokio::test]

@@ -23,7 +23,7 @@ const OWN: &str = "acme-kv-credentials";
 async fn grants_and_their_secrets_follow_the_spec() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
-    grants_wait_for_the_feature_level(&run).await?;
+    grants_are_stored_and_delivered(&run).await?;
     equivalent_edit_adds_no_log_entry(&run).await?;
     secrets_and_stored_grants_are_repaired(&run).await?;
     every_token_is_rotated_and_revoked(&run).await?;
@@ -90,33 +90,17 @@ async fn problem_with_one_grant_does_not_block_the_removal_of_another() -> Resul
     wait_for_states(&run, &["Active"]).await
 }
 
-async fn grants_wait_for_the_feature_level(run: &TestRun<'_>) -> Result<()> {
+async fn grants_are_stored_and_delivered(run: &TestRun<'_>) -> Result<()> {
     let own = entry(&run.state.borrow(), OWN, "token").context("there is no token")?;
-    run.state.send_modify(|state| state.rejects_grants = true);
-    run.edit_tenant(json!({ "grants": [admin("ops"), web()], "credentials": { "token": false }, "quota": { "keys": 7 } }))
+    run.edit_tenant(json!({ "grants": [admin("ops"), web()], "quota": { "keys": 7 } }))
         .await?;
     let without_token = json!({ "clusterRef": { "name": PROD }, "credentials": { "token": false } });
     run.create(TENANT, "new", without_token).await?;
-    for name in ["acme", "new"] {
-        run.wait_for_reason(name, "FeatureLevelTooLow").await?;
-    }
-    wait_for_states(run, &["Pending", "Pending"]).await?;
-    run.wait_for_stored("acme", "/config/limits/quotaKeys", json!(7)).await?;
-    run.wait_for("only the token that was in use is delivered", &|state| {
-        let new = ["endpoint", "token"].map(|key| entry(state, "new-kv-credentials", key).is_some());
-        new == [true, false] && entry(state, OWN, "token").as_ref() == Some(&own) && state.get(SECRET, "ops").is_none()
-    })
-    .await?;
-
-    run.edit_tenant(json!({ "credentials": null })).await?;
-    // A request of the previous generation would still revoke the token once the members accept it.
-    let is_observed = |tenant: &Value| tenant.number("/status/observedGeneration") == tenant.number("/metadata/generation");
-    run.wait_for("the edit is observed", &|state| state.get(TENANT, "acme").is_some_and(is_observed))
-        .await?;
-    run.state.send_modify(|state| state.rejects_grants = false);
     run.wait_until(&converged).await?;
     let state = run.state.borrow();
     ensure!(entry(&state, OWN, "token") == Some(own), "the own token has changed");
+    let new = ["endpoint", "token"].map(|key| entry(&state, "new-kv-credentials", key).is_some());
+    ensure!(new == [true, false], "a token is delivered despite credentials.token: false");
     ensure!(entry(&state, "ops", "endpoint") == entry(&state, OWN, "endpoint"));
     let stored = state.stored_tenant("acme");
     let claims = claims(&state, "ops");

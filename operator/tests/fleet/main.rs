@@ -17,6 +17,7 @@ mod crashes;
 mod custom_ca;
 mod defaults;
 mod fixed_point;
+mod floor;
 mod grants;
 mod harness;
 #[path = "../support/issuer.rs"]
@@ -33,7 +34,6 @@ mod preview;
 mod quotas;
 mod random_edits;
 mod redis;
-mod release_0_1;
 mod resizing;
 mod restarts;
 mod restores;

@@ -133,12 +133,6 @@ impl RestClient {
         self.send(method, path, content_type, body).await
     }
 
-    /// Performs a server-side apply with the operator's field manager.
-    pub async fn apply_as_operator(&self, path: &str, object: &Value) -> kube::Result<Value> {
-        let path = format!("{path}?fieldManager=kvfleet-operator&force=true");
-        self.send("PATCH", &path, "application/apply-patch+yaml", object).await
-    }
-
     async fn send(&self, method: &str, path: &str, content_type: &str, body: &Value) -> kube::Result<Value> {
         let request = Request::builder().method(method).uri(path).header("content-type", content_type);
         let body = if body.is_null() {

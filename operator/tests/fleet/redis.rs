@@ -1,4 +1,4 @@
-//! Tests `spec.redis`: the ports, `redisUrl` in the Secrets, and members that are too old.
+//! Tests `spec.redis`: the ports, and `redisUrl` in the Secrets.
 
 use anyhow::Result;
 use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
@@ -8,7 +8,7 @@ use crate::{
     convergence::converged,
     grants::entry,
     harness::Fleet,
-    objects::{CLUSTER, JsonExt, NETWORK_POLICY, POD, SECRET, SERVICE, TENANT},
+    objects::{JsonExt, NETWORK_POLICY, POD, SERVICE, TENANT},
     run::TestRun,
     simulator::state::PROD,
 };
@@ -19,11 +19,7 @@ async fn redis_ports_and_urls_follow_the_spec() -> Result<()> {
     let run = TestRun::with_tenant(&fleet, 0).await?;
     run.edit_tenant(json!({ "grants": [{ "name": "ops", "secretName": "ops", "admin": true }] }))
         .await?;
-    run.edit_cluster(json!({ "image": { "tag": "0.3.0" }, "redis": { "enabled": true } }))
-        .await?;
-    run.wait_for_condition(CLUSTER, PROD, "Ready", "InvalidSpec", "set spec.image to a newer one")
-        .await?;
-    run.edit_cluster(json!({ "image": { "tag": "0.4.0" } })).await?;
+    run.edit_cluster(json!({ "redis": { "enabled": true } })).await?;
     wait_for_scheme(&run, Some("redis")).await?;
 
     let token = entry(&run.state.borrow(), "ops", "token");
@@ -53,7 +49,7 @@ async fn redis_address_is_published_once_the_members_serve_it() -> Result<()> {
         .await?;
     let hour = (Timestamp::now().to_zoned(TimeZone::UTC).hour() + 12) % 24;
     let closed = json!({ "window": { "schedule": format!("0 {hour} * * *"), "duration": "1h" } });
-    run.edit_cluster(json!({ "image": { "tag": "0.4.0" }, "redis": { "enabled": true }, "maintenance": closed }))
+    run.edit_cluster(json!({ "redis": { "enabled": true }, "maintenance": closed }))
         .await?;
     run.create_tenant("early", "Retain").await?;
     run.wait_for_reason("early", "Ready").await?;
@@ -67,14 +63,6 @@ async fn redis_address_is_published_once_the_members_serve_it() -> Result<()> {
     run.wait_for_condition(TENANT, "acme", "Ready", "CredentialsPending", "until every member serves")
         .await?;
     assert_eq!(["redisUrl", "host"].map(|key| entry(&run.state.borrow(), OWN, key)), [None, None]);
-
-    // Operator 0.4.0 wrote the key at once. The new one keeps maintaining it.
-    run.edit(SECRET, "early-kv-credentials", &json!({ "stringData": { "redisUrl": "outdated" } }))
-        .await?;
-    run.wait_for("the published URL is maintained", &|state| {
-        entry(state, "early-kv-credentials", "redisUrl").is_some_and(|url| url.starts_with("redis://"))
-    })
-    .await?;
 
     run.edit_cluster(json!({ "maintenance": { "window": null } })).await?;
     wait_for_scheme(&run, Some("redis")).await?;

@@ -32,7 +32,7 @@ const MOVE_JOB: &str = "prod-move";
 /// Creates two shards of one member, with the Tenant `acme` on shard 1 and no pin.
 async fn two_shards(fleet: &Fleet) -> Result<TestRun<'_>> {
     let run = TestRun::new(fleet, 0).await?;
-    let spec = json!({ "shards": 2, "replicas": 1, "image": { "tag": "0.4.0" }, "storage": { "size": "1Gi" } });
+    let spec = json!({ "shards": 2, "replicas": 1, "storage": { "size": "1Gi" } });
     run.create(CLUSTER, PROD, spec).await?;
     run.wait_until(&converged).await?;
     ensure!(polls(&run.state.borrow()) == 0, "a cluster without moves was polled for them");
@@ -129,7 +129,7 @@ fn job_objects(state: &SimState) -> usize {
 async fn surplus_shard_is_emptied_removed_and_added_again() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = two_shards(&fleet).await?;
-    let (_, output) = plan(&run, "{replicas: 1, image: {tag: 0.4.0}, storage: {size: 1Gi}}").await?;
+    let (_, output) = plan(&run, "{replicas: 1, storage: {size: 1Gi}}").await?;
     ensure!(
         output.contains("moving the tenant acme to shard 0") && output.contains("removing the shard"),
         "{output}"

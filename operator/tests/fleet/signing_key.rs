@@ -100,15 +100,10 @@ async fn rotation_on_two_shards_survives_a_crash_at_every_write() -> Result<()> 
 }
 
 #[tokio::test]
-async fn rotation_waits_for_an_old_image_a_failing_tenant_and_the_overlap() -> Result<()> {
+async fn rotation_waits_for_a_failing_tenant_and_the_overlap() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
-    run.create(
-        CLUSTER,
-        PROD,
-        json!({ "storage": { "size": "1Gi" }, "image": { "tag": "0.2.0" }, "tls": { "mode": "Off" } }),
-    )
-    .await?;
+    run.create_cluster().await?;
     run.create_tenant("acme", "Retain").await?;
     run.wait_until(&converged).await?;
     let token = || run.get(SECRET, "acme-kv-credentials").map(|secret| file(&secret["data"], "token"));
@@ -117,9 +112,6 @@ async fn rotation_waits_for_an_old_image_a_failing_tenant_and_the_overlap() -> R
     run.create(TENANT, "stuck", tenant_with_grant("prod-ca")).await?;
 
     request(&run, "1h").await?;
-    wait_for_step(&run, "too old to report its keys").await?;
-    ensure!(token()? == old_token, "the new key signs before the members report it");
-    run.edit_cluster(json!({ "image": { "tag": "1.0.0" } })).await?;
     wait_for_step(&run, &format!("waiting for {}/stuck;", run.namespace)).await?;
     let is_progressing = |state: &SimState| state.cluster().at("/status/conditions").to_string().contains("RotatingSigningKey");
     run.wait_for("the reason is RotatingSigningKey", &is_progressing).await?;

@@ -6,9 +6,9 @@ mod admin_port;
 pub mod certificates;
 pub mod group;
 mod kubelet;
+mod levels;
 mod moves;
 pub mod readiness;
-mod release_0_1;
 pub mod state;
 
 use std::{

@@ -91,11 +91,10 @@ fn every_reason_of_a_restore_has_a_case() -> Result<()> {
     Ok(())
 }
 
-/// Starts a cluster whose members store notes, with more fields of its spec. Returns the spec of a restore that replaces records.
+/// Starts a cluster with more fields of its spec. Returns the spec of a restore that replaces records.
 async fn start_cluster(run: &TestRun<'_>, mut spec: Value) -> Result<Value> {
     spec["storage"] = json!({ "size": "1Gi" });
     spec["replicas"] = json!(1);
-    spec["image"] = json!({ "tag": "0.6.0" });
     run.create(CLUSTER, PROD, spec).await?;
     run.wait_for("the cluster is ready", &|state| state.cluster().is_ready()).await?;
     let id = run.get(CLUSTER, PROD)?["status"]["clusterId"].take();
@@ -193,7 +192,7 @@ async fn hold_up(run: &TestRun<'_>, name: &str, mut spec: Value, reason: &str, o
         Obstacle::Pause => run.edit_cluster(json!({ "maintenance": { "paused": false } })).await?,
         Obstacle::UnavailableShard => {
             run.allow_deletion(POD);
-            run.edit_cluster(json!({ "image": { "tag": "0.6.0" } })).await?;
+            run.edit_cluster(json!({ "image": { "tag": "1.0.0" } })).await?;
         }
         Obstacle::EarlierRestore => delete_restore(run, "a-first").await?,
         Obstacle::InitialInto => {

@@ -24,8 +24,7 @@ const PRIMARY: &str = "7b0c0000-0000-4000-8000-000000000001";
 
 /// Creates a standby of two shards with a KvBackup, and returns its Job.
 async fn create_standby(run: &TestRun<'_>, replicas: u32) -> Result<Value> {
-    let spec =
-        json!({ "storage": { "size": "1Gi" }, "shards": 2, "replicas": replicas, "image": { "tag": "0.5.0" }, "initialRestore": "dr" });
+    let spec = json!({ "storage": { "size": "1Gi" }, "shards": 2, "replicas": replicas, "initialRestore": "dr" });
     run.create(CLUSTER, PROD, spec).await?;
     let metadata = json!({ "name": PROD, "namespace": run.namespace });
     let spec = json!({ "clusterRef": { "name": PROD }, "repository": repository() });
@@ -211,8 +210,8 @@ async fn follower_survives_maintenance_and_its_metrics_stay_true() -> Result<()>
     }
 
     run.allow_deletion(POD);
-    run.edit_cluster(json!({ "image": { "tag": "0.5.1" } })).await?;
-    let is_upgraded = |state: &SimState| state.cluster().is_ready() && state.processes.values().all(|member| member.version == "0.5.1");
+    run.edit_cluster(json!({ "image": { "tag": "1.0.1" } })).await?;
+    let is_upgraded = |state: &SimState| state.cluster().is_ready() && state.processes.values().all(|member| member.version == "1.0.1");
     run.wait_for("the members are upgraded", &is_upgraded).await?;
     run.delete(POD, "prod-s1-1").await?;
     run.wait_for("the member is back", &|state| state.starts == 13 && is_upgraded(state))

@@ -15,8 +15,7 @@ use crate::{
 async fn tenant_follows_its_moves_and_keeps_its_secrets() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
-    let spec =
-        json!({ "shards": 3, "replicas": 1, "image": { "tag": "0.4.0" }, "storage": { "size": "1Gi" }, "redis": { "enabled": true } });
+    let spec = json!({ "shards": 3, "replicas": 1, "storage": { "size": "1Gi" }, "redis": { "enabled": true } });
     run.create(CLUSTER, PROD, spec).await?;
     pin(&run, Some(2)).await?;
     run.create_tenant("acme", "Delete").await?;

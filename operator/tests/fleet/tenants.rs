@@ -12,32 +12,22 @@ use crate::{
 };
 
 #[tokio::test]
-async fn tenants_survive_restores_older_members_and_operator_downtime() -> Result<()> {
+async fn tenants_survive_restores_and_operator_downtime() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     edit_is_applied_after_etcd_restore(&run).await?;
     secret_lost_during_pause_is_reported_as_pending(&run).await?;
     deleting_unplaced_successor_erases_retained_data(&run).await?;
-    consent_withdrawn_during_downtime_suspends_tenant(&run).await?;
-    older_members_postpone_only_rotation(&run).await
+    consent_withdrawn_during_downtime_suspends_tenant(&run).await
 }
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn weight_follows_the_spec_the_feature_level_and_the_ceiling() -> Result<()> {
+async fn weight_follows_the_spec_and_the_ceiling() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     let stored = || run.state.borrow().stored_tenant("acme").clone();
-    let before = stored();
-    run.state.send_modify(|state| state.rejects_weights = true);
     run.edit_tenant(json!({ "weight": 5 })).await?;
-    run.wait_for_reason("acme", "FeatureLevelTooLow").await?;
-    ensure!(stored() == before, "a postponed weight has added a log entry");
-    run.edit_tenant(json!({ "grants": [{ "name": "web", "serviceAccount": "web", "admin": true }] }))
-        .await?;
-    run.wait_for_stored("acme", "/access/grants/0/name", json!("web")).await?;
-
-    run.state.send_modify(|state| state.rejects_weights = false);
     run.wait_for_stored("acme", "/weight", json!(5)).await?;
     run.wait_until(&converged).await?;
 
@@ -63,20 +53,10 @@ async fn weight_follows_the_spec_the_feature_level_and_the_ceiling() -> Result<(
 }
 
 #[tokio::test]
-async fn consistency_follows_the_spec_and_the_feature_level() -> Result<()> {
+async fn consistency_follows_the_spec() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
-    run.state.send_modify(|state| state.rejects_options = true);
-    run.edit_tenant(json!({ "consistency": "leader", "quota": { "keys": 7 } })).await?;
-    let message = "consistency leader needs feature level 10, and reads stay linearizable";
-    run.wait_for_condition(TENANT, "acme", "Ready", "FeatureLevelTooLow", message)
-        .await?;
-    run.wait_for_stored("acme", "/config/limits/quotaKeys", json!(7)).await?;
-    run.wait_for_stored("acme", "/options", Value::Null).await?;
-
-    // The edit saves the wait for the periodic retry.
-    run.state.send_modify(|state| state.rejects_options = false);
-    run.edit_tenant(json!({ "quota": { "keys": 8 } })).await?;
+    run.edit_tenant(json!({ "consistency": "leader" })).await?;
     run.wait_for_stored("acme", "/options/consistency", json!("leader")).await?;
     run.wait_until(&converged).await?;
 
@@ -182,16 +162,4 @@ async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) ->
     label("yes").await?;
     percent(0).await?;
     access("ReadWrite").await
-}
-
-async fn older_members_postpone_only_rotation(run: &TestRun<'_>) -> Result<()> {
-    run.state.send_modify(|state| state.rejects_token_overlap = true);
-    run.edit_tenant(json!({ "credentials": { "rotateEvery": "10s" } })).await?;
-    run.wait_for_reason("acme", "RotationPostponed").await?;
-    run.edit_tenant(json!({ "quota": { "keys": 8 } })).await?;
-    run.wait_for_stored("acme", "/config/limits/quotaKeys", json!(8)).await?;
-    run.wait_for_stored("acme", "/config/credentialGeneration", json!(1)).await?;
-    run.edit_tenant(json!({ "credentials": { "minGeneration": 5 } })).await?;
-    run.wait_for_stored("acme", "/config/credentialGeneration", json!(5)).await?;
-    run.wait_for_reason("acme", "Ready").await
 }

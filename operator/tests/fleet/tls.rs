@@ -137,27 +137,6 @@ async fn new_cluster_waits_for_its_certificate_and_picks_up_a_renewal() -> Resul
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn old_image_is_reported_until_it_is_upgraded() -> Result<()> {
-    let fleet = Fleet::start().await?;
-    let run = TestRun::new(&fleet, 0).await?;
-    run.create(
-        CLUSTER,
-        PROD,
-        json!({ "storage": { "size": "1Gi" }, "image": { "tag": "0.2.0" }, "tls": { "mode": "Off" } }),
-    )
-    .await?;
-    run.create_tenant("acme", "Delete").await?;
-    run.wait_until(&converged).await?;
-    run.edit_cluster(json!({ "tls": { "mode": "Required", "caOverlap": "0s" } }))
-        .await?;
-    run.wait_for_degraded("TlsUnsupported", "set spec.image").await?;
-    ensure!(tenant_file(&run, "endpoint")?.starts_with("http://"), "TLS was advertised");
-    run.edit_cluster(json!({ "image": { "tag": "1.0.0" } })).await?;
-    run.wait_until(&own_ca_is_served).await
-}
-
-#[tokio::test]
-#[ignore = "slow"]
 async fn access_files_survive_ca_rotation_and_lost_secrets() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;

@@ -107,7 +107,7 @@ spec:
                 description: |-
                   The consistency level of a read that names none, and of reads on the Redis port. Default linearizable.
 
-                  With leader, a read on the primary needs no round trip between members. It can be stale if one member's clock runs more than twice as fast as another's, or if the primary's machine is suspended. It needs feature level 10.
+                  With leader, a read on the primary needs no round trip between members. It can be stale if one member's clock runs more than twice as fast as another's, or if the primary's machine is suspended.
                 enum:
                 - linearizable
                 - leader
@@ -181,7 +181,7 @@ spec:
                     description: |-
                       Whether the Tenant has its own token, which may read and write every key. Default true.
 
-                      False revokes that token and leaves it out of the Secret, so that only grants give access. It needs feature level 5.
+                      False revokes that token and leaves it out of the Secret, so that only grants give access.
                     type: boolean
                 type: object
               deletionPolicy:
@@ -206,7 +206,7 @@ spec:
                 type: string
               grants:
                 description: |-
-                  Further credentials with their own permissions: at most 32, and 32 KiB in total. They need feature level 5.
+                  Further credentials with their own permissions: at most 32, and 32 KiB in total.
 
                   An edit also applies to tokens that were issued before. Removing a grant revokes its token permanently.
                 items:
@@ -248,7 +248,7 @@ spec:
                           - message: grants[].oidc.issuer must be the name of an entry in the KvCluster's auth.issuers, such as corp, and not its URL
                             rule: self.matches('^[a-z0-9][a-z0-9._@-]*$')
                         requiredClaims:
-                          description: 'Up to 8 further claims that the token must have as well. Needs feature level 7. Default: none.'
+                          description: 'Up to 8 further claims that the token must have as well. Default: none.'
                           items:
                             description: A claim that a token must have.
                             properties:
@@ -283,7 +283,7 @@ spec:
                       - message: 'grants[].oidc has an unknown field: its fields are issuer, claim, value and requiredClaims'
                         rule: 'size(dyn(self)) == (has(self.issuer) ? 1 : 0) + (has(self.claim) ? 1 : 0) + (has(self.value) ? 1 : 0) + (has(self.requiredClaims) ? 1 : 0)'
                     passwordFrom:
-                      description: An existing Secret with a random password, which clients send in place of a token. Needs feature level 8.
+                      description: An existing Secret with a random password, which clients send in place of a token.
                       properties:
                         key:
                           description: 'The key that holds the password: 24 to 256 visible ASCII characters, optionally after the tenant''s name and `_`.'
@@ -403,7 +403,7 @@ spec:
                     description: |-
                       The longest key in characters (Unicode scalar values), from 1 to 8192. Default: the cluster's, or else 512, or 8192 with the Redis port.
 
-                      A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher. Above 2048 it needs feature level 8.
+                      A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher.
                     format: int64
                     maximum: 8192
                     minimum: 1
@@ -512,7 +512,7 @@ spec:
                 description: |-
                   The tenant's share of contended capacity, from 1 to 100. Default: the cluster's, or else 1.
 
-                  Tenants that compete for a member's CPU or the shard's write path get capacity in proportion to their weights. It is not a limit, and has no effect without contention. A weight above 1 needs feature level 6.
+                  Tenants that compete for a member's CPU or the shard's write path get capacity in proportion to their weights. It is not a limit, and has no effect without contention.
                 format: int64
                 maximum: 100
                 minimum: 1

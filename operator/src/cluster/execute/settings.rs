@@ -77,7 +77,7 @@ pub async fn put(validated: &Validated, observed: &Observed, applied: &mut Appli
             .await
             .map_err(Error::member("put the settings"))?
     };
-    // Remember the effective settings. A group at an older feature level ignores some, so they are written again after the level is raised.
+    // Remember the effective settings, so that they are written again if the group has ignored some.
     *applied = Some((status.settings, status.revision));
     Ok(())
 }

@@ -24,7 +24,7 @@ use crate::{
     },
     error::Error,
     runtime::{
-        apply::{apply_at, difference, was_applied},
+        apply::{adopt_if_orphan, apply_at, difference, was_applied},
         context::Context,
     },
 };
@@ -129,6 +129,21 @@ pub async fn write(context: &Context, observed: &Observed, desired: &StatefulSet
         }
     }
     Box::pin(apply_at(context, desired, version)).await
+}
+
+/// Changes only the size of the observed StatefulSet, and returns its new state. `desired` provides the name and the owner.
+pub async fn scale(context: &Context, observed: &Observed, desired: &StatefulSet, replicas: u32) -> Result<StatefulSetInfo, Error> {
+    // This also fails if the StatefulSet has another owner.
+    Box::pin(adopt_if_orphan(context, desired)).await?;
+
+    let namespace = observed.namespace();
+    let name = desired.name_any();
+    let uid = observed.stateful_set.as_ref().and_then(|set| set.uid.as_ref());
+    let patch = Patch::Merge(json!({ "metadata": { "uid": uid }, "spec": { "replicas": replicas } }));
+    let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
+    let scaled = api.patch(&name, &PatchParams::apply(MANAGER), &patch).await;
+    let scaled = scaled.map_err(Error::kubernetes(format!("scale StatefulSet {namespace}/{name}")))?;
+    Ok(StatefulSetInfo::of(&scaled))
 }
 
 /// A strategic merge patch that replaces the spec.

@@ -138,7 +138,7 @@ fn lagging_pods(input: &TrustInput) -> String {
     let pods = input.lagging().take(7).map(|(pod, loaded)| match loaded {
         LoadedTls::Files(_) => pod.clone(),
         LoadedTls::NoResponse => format!("{pod} (does not respond)"),
-        LoadedTls::Unreported => format!("{pod} (too old to report its certificates: set a newer spec.image)"),
+        LoadedTls::Unreported => format!("{pod} (too old to report its certificates)"),
     });
     pods.collect::<Vec<_>>().join(", ")
 }

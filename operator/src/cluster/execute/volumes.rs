@@ -42,7 +42,7 @@ use crate::{
 const REJECTED_RESIZE_DELAY: Duration = Duration::from_secs(20);
 /// Retry delay after any other failure. The rest of the plan runs in the meantime.
 const FAILED_RESIZE_DELAY: Duration = Duration::from_secs(2);
-/// Minimum time between leadership transfers. An older member chooses its successor itself, and a rollout does not consider cordons either.
+/// Minimum time between leadership transfers. A rollout does not consider cordons, and may move the leadership back.
 /// The successor may thus be on a cordoned node too, and without this cooldown leadership would move back and forth.
 pub const TRANSFER_COOLDOWN: Duration = Duration::from_secs(30);
 

@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
 use kvfleet_api::{
-    access::TenantReport,
     admin::MemberState,
-    moves::{LEVEL_MOVES, MoveRequest, MoveState, MoveStep, ShardMoves},
+    moves::{MoveRequest, MoveState, MoveStep, ShardMoves},
+    tenant::TenantReport,
 };
 use kvfleet_client::admin::AdminClient;
 use kvfleet_crds::cluster::Formation;
@@ -109,13 +109,10 @@ impl Copies {
     /// Returns the tenants that have not left.
     fn add(&mut self, shard: u32, reports: Vec<TenantReport>) -> Vec<TenantSize> {
         let mut sizes = Vec::new();
-        for TenantReport {
-            status, origin, departure, ..
-        } in reports
-        {
-            let (first_shard, moves) = origin.map_or((shard, 0), |origin| (origin.shard, origin.moves));
-            let identity = (status.name.clone(), status.config.owner, first_shard, status.id);
-            if let Some(departure) = departure.filter(|departure| departure.left.is_some()) {
+        for report in reports {
+            let (first_shard, moves) = report.origin.map_or((shard, 0), |origin| (origin.shard, origin.moves));
+            let identity = (report.name.clone(), report.config.owner, first_shard, report.id);
+            if let Some(departure) = report.departure.filter(|departure| departure.left.is_some()) {
                 self.left.push((identity, moves, departure.id));
                 continue;
             }
@@ -124,8 +121,8 @@ impl Copies {
                 *highest = moves.max(*highest);
             }
             sizes.push(TenantSize {
-                name: status.name,
-                bytes: status.usage.storage,
+                name: report.name,
+                bytes: report.usage.storage,
             });
         }
         sizes
@@ -207,10 +204,6 @@ async fn report(observed: &Observed) -> Result<ShardMoves, Blocker> {
         });
     }
     let (admin, address) = connect(observed).ok_or_else(|| Blocker::unavailable(shard))?;
-    if primary(observed).and_then(|(leader, _)| leader.report.as_ref()?.level) < Some(LEVEL_MOVES) {
-        let message = format!("shard {shard} is below feature level {LEVEL_MOVES}: upgrade spec.image, and clear maintenance.holdLevel");
-        return Err(Blocker::new("LevelTooLow", message));
-    }
     let report = admin.moves(address).await;
     let report = report.inspect_err(|error| tracing::debug!(shard, error = chain(error), "cannot list the moves"));
     report
@@ -224,7 +217,7 @@ async fn list(observed: &Observed) -> Option<Vec<TenantReport>> {
         return Some(Vec::new());
     }
     let (admin, address) = connect(observed)?;
-    let reports = Box::pin(admin.tenant_reports(address)).await;
+    let reports = Box::pin(admin.tenants(address)).await;
     reports
         .inspect_err(|error| tracing::debug!(observed.shard, error = chain(error), "cannot list the tenants"))
         .ok()

@@ -208,7 +208,7 @@ impl MoveInput<'_> {
             };
             let blocker = pause.or(unconfirmed).or(stale);
             return if blocker.is_none() && commit == Some(Commit::Confirmed) && is_due {
-                self.finish(entry, source.read_at_ms.saturating_sub(left.at_ms))
+                self.finish(entry)
             } else {
                 Move::new(entry, MovePhase::Finishing, blocker)
             };
@@ -222,16 +222,13 @@ impl MoveInput<'_> {
     }
 
     /// Deletes the source's rows once every backup has the tenant from its new shard.
-    fn finish(&self, entry: MoveStatus, elapsed_ms: u64) -> Move {
+    fn finish(&self, entry: MoveStatus) -> Move {
         let Some((backups, holders)) = self.reports.backups.as_ref().zip(self.reports.holders(&entry.tenant)) else {
             let known = entry.reason.as_deref().zip(entry.message.clone());
             let blocker = known.map(|(reason, message)| Blocker::new(reason, message));
             return Move::new(entry, MovePhase::Finishing, blocker);
         };
-        let pending: Vec<_> = backups
-            .iter()
-            .filter(|backup| !backup.covers(&entry.tenant, &holders, elapsed_ms))
-            .collect();
+        let pending: Vec<_> = backups.iter().filter(|backup| !backup.covers(&entry.tenant, &holders)).collect();
         if pending.is_empty() {
             return self.with_step(entry, MovePhase::Finishing, MoveStep::Finish);
         }

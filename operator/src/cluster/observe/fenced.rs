@@ -33,7 +33,7 @@ pub fn message(observed: &Observed) -> Option<String> {
         };
         Some(match member.report.as_ref().map(|report| report.fenced) {
             Some(Some(true)) => format!("{pod} is fenced"),
-            Some(None) => format!("{pod} cannot be fenced, because its image is too old or it is quarantined"),
+            Some(None) => format!("{pod} cannot be fenced, because it is quarantined"),
             Some(Some(false)) | None => format!("{pod} has not confirmed its fence"),
         })
     });

@@ -20,7 +20,7 @@ use super::{
     members::{poll, poll_access},
     nodes,
     pods::pod_info,
-    release_0_1, sizing, stateful_set,
+    sizing, stateful_set,
 };
 use crate::{
     cluster::{
@@ -88,7 +88,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
                 info.restart_requested |= report.needs_restart();
             }
             let access = match (client, address, &report) {
-                (Ok(admin), Some(address), Some(report)) => Box::pin(poll_access(admin, address, report)).await,
+                (Ok(admin), Some(address), Some(_)) => Box::pin(poll_access(admin, address)).await,
                 _ => LoadedAccess::Unknown,
             };
             Member {
@@ -116,8 +116,8 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
         stateful_set: state.stateful_set.clone(),
         now: Timestamp::now(),
         restarting: None,
+        stop_required: None,
     };
-    release_0_1::translate(&mut observed);
     if formation == Formation::Pending {
         sizing::fit_to_membership(&mut observed, &names);
     }

@@ -2,10 +2,7 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use kvfleet_api::{
-    access::LEVEL_ACCESS,
-    admin::{MemberInfo, MemberReport, MemberState, Role},
-};
+use kvfleet_api::admin::{MemberInfo, MemberReport, MemberState, Role};
 use kvfleet_client::admin::{self, AdminClient};
 
 use super::{LoadedAccess, Member, Observed, PollError};
@@ -32,14 +29,10 @@ pub async fn poll(client: Result<&AdminClient, &str>, pod: &str, address: Option
     Err(poll_error)
 }
 
-/// Requests the access files of the member that sent `report`.
-pub async fn poll_access(admin: &AdminClient, address: SocketAddr, report: &MemberReport) -> LoadedAccess {
-    if report.supported_levels.highest < LEVEL_ACCESS {
-        return LoadedAccess::Unsupported;
-    }
+/// Requests the access files that a member uses.
+pub async fn poll_access(admin: &AdminClient, address: SocketAddr) -> LoadedAccess {
     match tokio::time::timeout(POLL_TIMEOUT, admin.access(address)).await {
-        Ok(Ok(Some(files))) => LoadedAccess::Files(Box::new(files)),
-        Ok(Ok(None)) => LoadedAccess::Unsupported,
+        Ok(Ok(files)) => LoadedAccess::Files(Box::new(files)),
         Ok(Err(_)) | Err(_) => LoadedAccess::Unknown,
     }
 }

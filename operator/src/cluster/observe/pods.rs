@@ -126,7 +126,12 @@ pub fn running_image(observed: &Observed) -> Option<String> {
         .iter()
         .find(|image| images.iter().filter(|other| other == image).count() * 2 > images.len());
     let recorded = || shard(&observed.status)?.image.clone();
-    majority.and_then(|image| image.map(str::to_owned)).or_else(recorded)
+    // The operator of 0.1.0 recorded the image only in the StatefulSet.
+    let of_0_1 = || observed.stateful_set.as_ref()?.applied_by_0_1.clone();
+    majority
+        .and_then(|image| image.map(str::to_owned))
+        .or_else(recorded)
+        .or_else(of_0_1)
 }
 
 /// Recovers the image of a restored cluster, which has no status and no ready pods yet.

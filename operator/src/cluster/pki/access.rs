@@ -3,7 +3,7 @@
 
 use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
 use kube::{Api, ResourceExt};
-use kvfleet_api::access::{self, AccessReport, AccessSettings, LEVEL_ACCESS, file};
+use kvfleet_api::access::{self, AccessReport, AccessSettings, file};
 use kvfleet_crds::{
     cluster::{AuthStatus, CertificateStatus, ServiceType, TlsMode},
     conditions::Reason,
@@ -39,8 +39,6 @@ pub struct AccessPlan {
     pub files: Files,
     /// The expiry of the data port's certificate.
     pub certificate: Option<CertificateStatus>,
-    /// The mode that the cluster has or is changing to.
-    mode: TlsMode,
     auth: AuthStatus,
     outcome: TlsOutcome,
     /// The time of the next check, in Unix seconds.
@@ -61,7 +59,6 @@ pub struct AccessState {
 }
 
 struct LastCheck {
-    mode: TlsMode,
     outcome: TlsOutcome,
     inputs: Inputs,
     /// The report of a member that has loaded the files.
@@ -72,8 +69,13 @@ struct LastCheck {
     source: Option<(String, i64)>,
 }
 
-/// The generation and the feature level of each shard.
-type Inputs = (Option<i64>, Vec<Option<u32>>);
+/// The state of the cluster that the files depend on.
+#[derive(PartialEq)]
+struct Inputs {
+    generation: Option<i64>,
+    shards: usize,
+    is_below_floor: bool,
+}
 
 impl SecretManager<'_> {
     /// Computes the next content of the access files from that of `peer`, the members' Secret.
@@ -87,7 +89,7 @@ impl SecretManager<'_> {
         let mode = desired_mode(observed, (!peer.data.is_empty()).then_some(served.mode));
         let now = observed.now.as_second();
         let phase = match self.origin {
-            _ if observed.cluster.spec.maintenance.paused => Phase::Paused,
+            _ if observed.defers_changes() => Phase::Paused,
             Origin::New => Phase::New,
             Origin::Running => Phase::Running,
         };
@@ -130,11 +132,12 @@ impl SecretManager<'_> {
             phase,
             now,
         });
-        let levels = levels(observed);
         let stored = serde_json::from_str(&peer.text(file::SETTINGS).unwrap_or_default()).unwrap_or_default();
         let mut issuers = issuers::current(self.context, observed, &stored).await;
-        issuers.limit_to(&levels, &stored);
-        let mut files = self.settings_file(plan.served.mode, levels.len(), &issuers);
+        if observed.stop_required.is_some() && peer.data.contains_key(file::SETTINGS) {
+            issuers.limit_to(&stored);
+        }
+        let mut files = self.settings_file(plan.served.mode, inputs(observed).shards, &issuers);
         if let Some(served) = &plan.served.certificate {
             let Pair { certificate, key } = served.pair();
             let authorities = served.authorities().iter().map(|authority| authority.pem.as_str()).collect();
@@ -144,19 +147,15 @@ impl SecretManager<'_> {
                 (DATA_AUTHORITIES, authorities),
             ]));
         }
-        if let Some(key) = token_key
-            && may_have_token_key(&levels, peer)
-        {
+        if let Some(key) = token_key {
             files.extend(bytes([(file::TOKEN_KEY, key)]));
         }
         files.retain(|_, content| !content.0.is_empty());
         let problem = problem.map(|message| (Reason::CERTIFICATE_UNUSABLE, message));
-        let problem = problem.or_else(|| unsupported(observed, mode));
         let retry = problem.as_ref().map(|_| now + PROBLEM_POLL_SECONDS);
         Ok(AccessPlan {
             files,
             certificate,
-            mode,
             auth: issuers.status,
             outcome: TlsOutcome {
                 status: plan.status,
@@ -202,7 +201,6 @@ impl AccessState {
         if last.due.is_some_and(|due| due <= now)
             || last.inputs != inputs(observed)
             || last.outcome.status != observed.status.tls
-            || last.outcome.problem.is_none() && unsupported(observed, last.mode).is_some()
             || stale_pods(observed, &last.expected).next().is_some()
         {
             return false;
@@ -247,7 +245,6 @@ impl AccessState {
         self.auth = Some(plan.auth);
         self.stale_pods = stale.iter().copied().cloned().collect();
         self.last = Some(LastCheck {
-            mode: plan.mode,
             outcome: plan.outcome,
             inputs: inputs(observed),
             due: if stale.is_empty() { plan.due } else { Some(now) },
@@ -299,38 +296,12 @@ fn served_in(peer: &StoredSecret) -> Served {
     }
 }
 
-/// Whether members may have `token.key`. A member issues tokens once its own shard has the feature level, and other shards must be able
-/// to forward them. So a single shard gets the key from the start, which spares a new cluster the wait for the kubelet.
-fn may_have_token_key(levels: &[Option<u32>], peer: &StoredSecret) -> bool {
-    let has_level = |level: &Option<u32>| *level >= Some(LEVEL_ACCESS);
-    // A shard that is being added must not invalidate the tokens in use.
-    let is_in_use = peer.data.contains_key(file::TOKEN_KEY) && levels.iter().any(has_level);
-    levels.len() == 1 || levels.iter().all(has_level) || is_in_use
-}
-
-/// Returns the feature level of each shard that exists.
-fn levels(observed: &Observed) -> Vec<Option<u32>> {
-    let siblings = observed.siblings.iter().map(|other| (other.shard, &other.members));
-    let shards = std::iter::once((observed.shard, &observed.members)).chain(siblings);
-    let recorded = |index| {
-        observed
-            .cluster
-            .status
-            .as_ref()?
-            .shards
-            .iter()
-            .find(|own| own.index == index)?
-            .level
-    };
-    let levels = shards.map(|(index, members)| {
-        let reported = members.iter().filter_map(|member| member.report.as_ref()?.level);
-        reported.max().max(recorded(index))
-    });
-    levels.collect()
-}
-
 fn inputs(observed: &Observed) -> Inputs {
-    (observed.cluster.metadata.generation, levels(observed))
+    Inputs {
+        generation: observed.cluster.metadata.generation,
+        shards: observed.siblings.len() + 1,
+        is_below_floor: observed.stop_required.is_some(),
+    }
 }
 
 /// Returns the pods of all shards that may have mounted the Secret. A pod that is scheduled later mounts its then-current content.
@@ -364,18 +335,6 @@ fn stale_pods<'a>(observed: &'a Observed, expected: &AccessReport) -> impl Itera
             || differs(&expected.token_key, &report.token_key);
         is_stale.then_some(pod)
     })
-}
-
-/// Returns the problem if `mode` needs TLS and a member is too old for it.
-fn unsupported(observed: &Observed, mode: TlsMode) -> Option<(Reason, String)> {
-    if mode == TlsMode::Off {
-        return None;
-    }
-    let (pod, _) = mounted_pods(observed).find(|(_, loaded)| **loaded == LoadedAccess::Unsupported)?;
-    let message = format!(
-        "tls.mode is {mode:?}, but {pod} runs a kvnode that serves only plain HTTP: set spec.image to 0.3.0 or newer, or tls.mode to Off"
-    );
-    Some((Reason::TLS_UNSUPPORTED, message))
 }
 
 #[cfg(test)]
@@ -416,23 +375,6 @@ mod tests {
             let mut observed = observed(&format!("{{storage: {{size: 1Gi}}, {fields}}}"));
             observed.status = serde_json::from_value(status.clone()).unwrap();
             assert_eq!(desired_mode(&observed, served), expected, "{fields} {served:?} {status}");
-        }
-    }
-
-    #[test]
-    fn token_key_waits_until_every_shard_can_forward_tokens() {
-        let mut with_key = StoredSecret::default();
-        with_key.data = bytes([(file::TOKEN_KEY, "key".to_owned())]);
-        for (levels, is_added, is_kept) in [
-            (&[None][..], true, true),
-            (&[Some(4)], true, true),
-            (&[Some(4), None], false, false),
-            (&[Some(5), Some(4)], false, true),
-            (&[Some(5), None], false, true),
-            (&[Some(5), Some(5)], true, true),
-        ] {
-            assert_eq!(may_have_token_key(levels, &StoredSecret::default()), is_added, "{levels:?}");
-            assert_eq!(may_have_token_key(levels, &with_key), is_kept, "{levels:?}");
         }
     }
 }

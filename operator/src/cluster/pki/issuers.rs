@@ -2,12 +2,11 @@
 //!
 //! The stored file is the only durable copy of the last good keys. They are used while there are no fresh ones, as after a restart.
 
-use kvfleet_api::access::{AccessSettings, Issuer, LEVEL_CLAIMS, PreviousIssuer};
+use kvfleet_api::access::{AccessSettings, Issuer, PreviousIssuer};
 use kvfleet_crds::{
     KvCluster,
     cluster::{AuthStatus, IssuerStatus, KUBERNETES_ISSUER, OidcIssuer},
 };
-use kvfleet_identity::ExternalKeys;
 use serde_json::Value;
 
 use crate::{
@@ -45,34 +44,20 @@ impl ResolvedIssuers {
         self.previous_kubernetes = valid.take(MAX_PREVIOUS_ISSUERS).collect();
     }
 
-    /// Withholds what a member of 0.3.0 cannot load, because it would reject the whole file. `levels` has the feature level of each shard.
-    pub fn limit_to(&mut self, levels: &[Option<u32>], stored: &AccessSettings) {
-        let has_level = |level: &Option<u32>| *level >= Some(LEVEL_CLAIMS);
-        // A shard that is being added must not invalidate the tokens in use.
-        let is_in_use = !stored.previous_kubernetes.is_empty() || stored.kubernetes.iter().chain(&stored.issuers).any(needs_level);
-        if levels.iter().all(has_level) || (is_in_use && levels.iter().any(has_level)) {
-            return;
-        }
-        self.previous_kubernetes.clear();
-        let kubernetes = self.kubernetes.take_if(|issuer| needs_level(issuer));
-        for issuer in self.oidc.extract_if(.., |issuer| needs_level(issuer)).chain(kubernetes) {
+    /// Withholds the issuers that `stored` lacks. A member below the floor may reject the whole file because of one of them.
+    pub fn limit_to(&mut self, stored: &AccessSettings) {
+        let is_new = |issuer: &mut Issuer| {
+            let mut known = stored.kubernetes.iter().chain(&stored.issuers);
+            !known.any(|known| known.name == issuer.name && known.audience_claim == issuer.audience_claim)
+        };
+        self.previous_kubernetes
+            .retain(|previous| stored.previous_kubernetes.contains(previous));
+        for issuer in self.oidc.extract_if(.., is_new).chain(self.kubernetes.take_if(is_new)) {
             if let Some(status) = self.status.issuers.iter_mut().find(|status| status.name == issuer.name) {
                 status.keys = 0;
-                // The level of a new cluster is unknown.
-                status.error = levels.iter().all(Option::is_some).then(|| {
-                    format!(
-                        "its audienceClaim or its signature algorithm needs feature level {LEVEL_CLAIMS}: upgrade the image, and clear \
-                     maintenance.holdLevel"
-                    )
-                });
             }
         }
     }
-}
-
-fn needs_level(issuer: &Issuer) -> bool {
-    let has_basic_key = |keys: ExternalKeys| ["RS256", "ES256", "EdDSA"].iter().any(|algorithm| keys.allows(algorithm));
-    issuer.audience_claim.is_some() || !ExternalKeys::from_jwks(&issuer.jwks).is_ok_and(has_basic_key)
 }
 
 /// Returns the cluster's issuers with the latest keys. `stored` is the current content of `access.json`.
@@ -249,26 +234,20 @@ mod tests {
     }
 
     #[test]
-    fn issuer_that_older_members_cannot_load_waits_for_the_level() {
-        let p384 = json!({ "keys": [{ "kty": "EC", "crv": "P-384", "x": "B".repeat(64), "y": "B".repeat(64) }] });
+    fn cluster_below_the_floor_gets_new_keys_but_no_new_issuer() {
+        let jwks = new_jwks();
         let cluster = cluster(json!([
-            { "name": "corp", "url": URL, "audience": "a" },
+            { "name": "corp", "url": URL, "audience": "kvfleet", "jwks": jwks.to_string() },
             { "name": "machines", "url": URL, "audience": "b", "audienceClaim": "client_id" },
-            { "name": "p384", "url": URL, "audience": "c", "jwks": p384.to_string() },
         ]));
-        let mut stored = stored();
-        for (levels, issuers, errors) in [
-            ([None, None], 1, 0),
-            ([Some(7), Some(6)], 1, 2),
-            ([Some(7); 2], 3, 0),
-            ([Some(7), None], 3, 0),
-        ] {
-            let mut resolved = resolve(&cluster, &stored, None, |_| Fetched::default());
-            resolved.limit_to(&levels, &stored);
-            let reported = resolved.status.issuers.iter().filter(|issuer| issuer.error.is_some()).count();
-            assert_eq!((resolved.oidc.len(), reported), (issuers, errors), "{levels:?}");
-            stored.issuers = resolved.oidc;
-        }
+        let stored = stored();
+        let mut resolved = resolve(&cluster, &stored, None, |_| Fetched::default());
+        resolved.previous_kubernetes = vec![PreviousIssuer::new("https://old", 1)];
+        resolved.limit_to(&stored);
+        assert_eq!(resolved.oidc, [Issuer::new("corp", URL, "kvfleet", jwks)]);
+        assert_eq!((resolved.kubernetes, resolved.previous_kubernetes), (stored.kubernetes, Vec::new()));
+        let keys: Vec<u32> = resolved.status.issuers.iter().map(|issuer| issuer.keys).collect();
+        assert_eq!(keys, [1, 1, 0]);
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub(super) fn plan_input(formation: Formation, reports: &[Option<(u64, MemberSta
         rebuild: None,
         bootstrap: None,
         founders: Vec::new(),
+        formation_blocker: None,
         formed_claims: Vec::new(),
         volumes: Default::default(),
         slots: reports.iter().enumerate().map(slot).collect(),

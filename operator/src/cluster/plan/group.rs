@@ -6,8 +6,6 @@ use crate::cluster::observe::{Observed, members::primary, sizing::ordinal};
 
 /// A member that has not responded to the leader for longer than this counts as unreachable.
 const MAX_SILENCE_MS: u64 = 2_000;
-/// A 0.1.0 leader reports only the lag, and promotes a member that is at most this many entries behind.
-const MAX_LAG_IN_0_1: u64 = 1_000;
 
 /// A group as its leader reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,11 +49,7 @@ impl GroupView {
             pod: member.name.clone(),
             ordinal: ordinal(&names, &member.name),
             voter: member.voter,
-            caught_up: if report.predates_feature_levels() {
-                is_reachable(member) && member.lag.is_some_and(|lag| lag <= MAX_LAG_IN_0_1)
-            } else {
-                member.caught_up
-            },
+            caught_up: member.caught_up,
             reachable: is_reachable(member),
         };
         Some(GroupView {

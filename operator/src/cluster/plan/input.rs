@@ -7,7 +7,7 @@ use super::{group::GroupView, rebuild, recreate, rollout, switchover};
 use crate::cluster::observe::{
     Member, Observed,
     claims::{self, FormedClaim},
-    fenced, hibernation,
+    fenced, floor, hibernation,
     members::{membership, primary},
     pod_state::PodState,
     pods::is_outdated,
@@ -73,6 +73,8 @@ pub struct PlanInput {
     pub bootstrap: Option<u64>,
     /// The members that status records. While the formation is `Intended`, these are the founders.
     pub founders: Vec<MemberRef>,
+    /// The reason why no group may be formed from these members, and the remedy.
+    pub formation_blocker: Option<String>,
     /// This cluster's PVCs that are marked as formed.
     pub formed_claims: Vec<FormedClaim>,
     pub volumes: Volumes,
@@ -141,6 +143,7 @@ impl PlanInput {
             rebuild: rebuild::next(observed),
             bootstrap: shard.and_then(|shard| shard.bootstrap_id.as_ref()?.parse().ok()),
             founders: founders.collect(),
+            formation_blocker: floor::formation_blocker(observed),
             formed_claims: claims::formed(observed),
             volumes: Volumes::of(observed),
             slots: observed

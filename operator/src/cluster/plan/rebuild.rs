@@ -99,9 +99,6 @@ fn choose(observed: &Observed, record: &RebuildStatus) -> Action {
         }
         match (active_report(member), member.report.as_ref().map(|report| report.state)) {
             (Some(report), _) if report.last_log_term.is_some() => candidates.push((pod, report)),
-            (Some(report), _) if report.last_log_index.is_some() => {
-                return refuse("runs kvnode 0.1.0, which cannot rebuild (hibernate the cluster, set a newer spec.image, and wake it)");
-            }
             (Some(_), _) | (_, Some(MemberState::Blank)) => return refuse("holds no data"),
             (_, Some(MemberState::Quarantined)) => return refuse("is quarantined"),
             _ => return wait_for_survivor(observed, pod, "remove it from rebuild.survivors"),
@@ -256,8 +253,6 @@ mod tests {
     fn every_survivor_must_respond_and_have_data() {
         assert!(matches!(next(&group(1, RebuildPhase::Accepted)), Some(Action::Wait(message)) if message.contains("prod-s0-1")));
         let mut observed = group(2, RebuildPhase::Accepted);
-        report_mut(&mut observed, 1).last_log_term = None;
-        assert!(matches!(next(&observed), Some(Action::Refuse(reason)) if reason.contains("spec.image")));
         report_mut(&mut observed, 1).state = MemberState::Blank;
         assert!(matches!(next(&observed), Some(Action::Refuse(reason)) if reason.contains("no data")));
     }

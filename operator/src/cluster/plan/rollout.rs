@@ -12,7 +12,6 @@ use kvfleet_crds::{
 
 use super::{
     group::GroupView,
-    migration,
     startup::{BLOCKED_TIMEOUT_SECONDS, START_TIMEOUT_SECONDS, age, has_lost_quorum, has_missed_deadline, platform_wait},
 };
 use crate::cluster::observe::{
@@ -20,7 +19,6 @@ use crate::cluster::observe::{
     blockers::PodBlocker,
     pod_state::PodState,
     pods::{is_outdated, template_image},
-    release_0_1,
     volumes::Volumes,
 };
 use crate::cluster::shard::shard;
@@ -62,9 +60,6 @@ pub fn stuck_message(observed: &Observed) -> Option<String> {
 
 /// Returns the reason why no restart may begin, for status.
 pub(super) fn hold_reason(observed: &Observed, hash: &str) -> Option<String> {
-    if !release_0_1::migrated_too_early(observed).is_empty() {
-        return Some("no member is restarted while some run kvnode 0.1.0 and others a newer version".to_owned());
-    }
     let failure = stuck_message(observed).or_else(|| wait_for_platform(observed, hash));
     let may_wait = has_outdated(observed, hash) && !needs_fix(observed, hash);
     if failure.is_some() || !may_wait {
@@ -161,8 +156,6 @@ pub fn advance(observed: &Observed, desired: &Template, blockers: &[PodBlocker])
         .restarting
         .take()
         .and_then(|restarting| track_restart(observed, restarting, hash));
-    migration::advance(observed, desired, &mut rollout);
-    rollout.images.drain(..rollout.images.len().saturating_sub(MAX_KNOWN_IMAGES));
 
     // The rollout is complete once every member runs the desired template and responds.
     if !observed.members.is_empty() && observed.members.iter().all(is_up) {
@@ -251,7 +244,6 @@ fn track_restart(observed: &Observed, restarting: RestartStatus, hash: &str) -> 
 /// Returns the first pod that fails to start with the desired template, and the cause.
 fn find_failure(observed: &Observed, rollout: &Rollout, desired: &Template, blockers: &[PodBlocker]) -> Option<(Option<String>, String)> {
     let hash = desired.hash.as_str();
-    let may_migrate = migration::is_pending(observed, &rollout.images, &desired.image);
     let is_unproven = rollout.last_good.as_ref().is_some_and(|good| good.hash != hash);
     let group = GroupView::of(observed);
     // A pod whose volume is lost cannot start with any template.
@@ -292,7 +284,6 @@ fn find_failure(observed: &Observed, rollout: &Rollout, desired: &Template, bloc
                 _ if has_missed_deadline(observed, pod) => {
                     format!("it has not started within {PROGRESS_DEADLINE_SECONDS} s: see its events")
                 }
-                PodState::Running if may_migrate => return None,
                 _ if pod.never_ready && is_unreachable && age >= START_TIMEOUT_SECONDS => {
                     format!("it has not joined the group within {START_TIMEOUT_SECONDS} s: see its events and its log")
                 }
@@ -321,9 +312,6 @@ fn record_image(observed: &Observed, image: &str, images: &mut Vec<KnownImage>) 
 /// Returns the reason why an image that ran here before cannot run any more. An unknown image is tried on one member, which exits before it
 /// touches data that it cannot read.
 fn rejection(observed: &Observed, images: &[KnownImage], image: &str) -> Option<String> {
-    if release_0_1::is_image(observed, image) {
-        return migration::rejection(images, image);
-    }
     let known = images.iter().find(|known| known.image == image)?;
     let reports = || {
         observed

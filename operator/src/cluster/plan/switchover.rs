@@ -138,6 +138,8 @@ fn check_shard(observed: &Observed, request: &Switchover) -> Result<(), String> 
         Err(format!("the cluster has no shard {index}: see status.shards"))
     } else if maintenance.paused {
         Err("the cluster is paused: set maintenance.paused to false first".to_owned())
+    } else if observed.stop_required.is_some() {
+        Err("the cluster must be upgraded first: see its condition Degraded".to_owned())
     } else if maintenance.hibernated {
         Err("the cluster is hibernated: set maintenance.hibernated to false first".to_owned())
     } else if observed.formation() != Formation::Formed {

@@ -289,8 +289,6 @@ fn lagging_pods(input: &TlsInput, served: &Served) -> Option<String> {
                 .first()
                 .map_or_else(|| pod.clone(), |error| format!("{pod} ({error})")),
         ),
-        LoadedAccess::Unsupported if input.desired == TlsMode::Off => None,
-        LoadedAccess::Unsupported => Some(format!("{pod} (too old for TLS)")),
         LoadedAccess::Unknown => Some(format!("{pod} (does not respond)")),
     };
     let pods: Vec<String> = input.pods.iter().filter_map(describe).take(7).collect();

@@ -31,7 +31,7 @@ pub struct Leaf {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LoadedTls {
     Files(Trust),
-    /// The member's version is too old to report them.
+    /// The member runs 0.1.0. Its certificates are renewed while its cluster waits for the upgrade.
     Unreported,
     NoResponse,
 }

@@ -8,6 +8,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::{Api, Client, ResourceExt, api::ListParams};
+use kvfleet_api::admin::LEVEL_FLOOR;
 use kvfleet_crds::{
     KvCluster, Tenant,
     cluster::{Formation, FromNamespaces, MemberRole},
@@ -15,7 +16,7 @@ use kvfleet_crds::{
 
 use crate::{
     cluster::{
-        observe::{claims::is_formed, pods::pod_info, release_0_1},
+        observe::{claims::is_formed, pods::pod_info},
         placement::{ShardTenants, TenantSize, is_nearly_full},
         shard::{MAX_PODS, shard},
         simulator::{SimMember, SimStatefulSet, Simulator},
@@ -95,11 +96,11 @@ fn load_members(sim: &mut Simulator) {
         .and_then(|rollout| rollout.images.last())
         .map(|info| info.format);
     sim.term = status.term.unwrap_or(sim.term);
-    sim.versions = (status.level.unwrap_or(1), format.unwrap_or(1));
-    let info = status.rollout.iter().flat_map(|rollout| &rollout.images);
-    let old = info.filter(|info| info.highest_level == release_0_1::LEVEL).map(|info| &info.image);
-    let copy = sim.cluster.annotations().get(release_0_1::ANNOTATION_COPY);
-    sim.images_of_0_1 = old.chain(copy).cloned().collect();
+    let level = status.level.unwrap_or(LEVEL_FLOOR);
+    sim.versions = (level, format.unwrap_or(1));
+    let old_image = status.image.clone().filter(|_| level < LEVEL_FLOOR);
+    sim.old_images
+        .extend(old_image.map(|image| (image, status.supported_level.unwrap_or(level))));
 
     for ordinal in 0..MAX_PODS {
         let name = sim.pod_name(ordinal);

@@ -1,6 +1,5 @@
 //! Runs the plan to completion on a simulated shard and describes its steps.
 
-use kvfleet_api::moves::LEVEL_MOVES;
 use kvfleet_crds::{
     KvCluster,
     cluster::{SwitchoverPhase, WhenScaled},
@@ -8,10 +7,10 @@ use kvfleet_crds::{
 
 use crate::{
     cluster::{
+        observe::floor,
         plan::{Step, membership, restart, switchover},
         shard::shard,
         simulator::{Decision, Simulator},
-        validate::check_redis,
     },
     config::Config,
     error::Error,
@@ -33,17 +32,13 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
     if sim.cluster.spec.maintenance.paused {
         return Ok(vec!["stops here: maintenance.paused is true".to_owned()]);
     }
-    // Checked first, because the simulation assumes that a new image has the current feature level.
-    let image = sim.decide(config)?.validated.image;
-    let unsupported = check_redis(&sim.cluster.spec, shard(&sim.status), &image).err();
     let mut lines = Vec::new();
     let mut waiting = None;
     let mut idle = 0;
     for _ in 0..MAX_RECONCILES {
         let decision = sim.decide(config)?;
         lines.extend(switchover_refusal(&decision));
-        let held_back = decision.validated.check_held_back(&decision.observed).err();
-        waiting = held_back.map(|error| format!("stops here: {error}"));
+        waiting = floor::error(&decision.observed).map(|error| format!("stops here: {error}"));
         idle += 1;
         for step in &decision.steps {
             match to_line(step, &decision) {
@@ -61,27 +56,19 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
         sim.execute(decision, usize::MAX);
         sim.tick();
     }
-    lines.extend(waiting.or(unsupported.map(|error| format!("stops here: {error}"))));
+    lines.extend(waiting);
     Ok(lines)
 }
 
-/// Describes the removal of a surplus shard, and a feature level that blocks moves.
-pub(super) fn after_moves(cluster: &KvCluster, shard: u32) -> impl Iterator<Item = String> {
+/// Describes the removal of the shard, if it is surplus.
+pub(super) fn removal(cluster: &KvCluster, shard: u32) -> Option<String> {
     let storage = &cluster.spec.storage;
     let claims = match storage.retention.when_scaled {
         _ if storage.is_in_memory() => "",
         WhenScaled::Retain => "; its volume claims are kept",
         WhenScaled::Delete => ", and deleting its volume claims",
     };
-    let removal = (shard >= cluster.spec.shards.unsigned_abs()).then(|| format!("removing the shard when it is empty{claims}"));
-    let mut levels = cluster
-        .status
-        .iter()
-        .flat_map(|status| &status.shards)
-        .filter_map(|shard| shard.level);
-    let is_too_low = levels.any(|level| level < LEVEL_MOVES);
-    let wait = is_too_low.then(|| format!("waiting for feature level {LEVEL_MOVES}, which moves need on every shard"));
-    wait.into_iter().chain(removal)
+    (shard >= cluster.spec.shards.unsigned_abs()).then(|| format!("removing the shard when it is empty{claims}"))
 }
 
 /// Describes a refusal that status does not record yet. A simulated shard has no siblings, so it skips their requests.
@@ -108,6 +95,7 @@ fn to_line(step: &Step, Decision { set, observed, .. }: &Decision) -> Line {
     match step {
         Step::Converged | Step::MarkFormed | Step::RecordIntent(_) | Step::Hibernate => Line::Skip,
         Step::Wait(text) | Step::FormationLost(text) => Line::Wait(text.clone()),
+        Step::StatefulSet if set.info.replicas == 0 && observed.stateful_set.as_ref().is_some_and(|live| live.replicas == 0) => Line::Skip,
         Step::StatefulSet if set.info.replicas == 0 => Line::Action("stopping all members; their volumes are kept".to_owned()),
         Step::StatefulSet => {
             let image = describe_image(set.image.as_deref().unwrap_or_default());
@@ -178,15 +166,18 @@ mod tests {
     }
 
     #[test]
-    fn redis_needs_a_restart_and_its_feature_level() {
-        let mut sim = Simulator::running(3);
-        let last_step = |sim: &Simulator| describe_steps(sim.clone(), &config()).unwrap().pop().unwrap();
-        sim.edit(|spec| spec.redis.enabled = true);
-        assert!(last_step(&sim).contains("set spec.image to a newer one"), "{}", last_step(&sim));
+    fn cluster_below_the_floor_can_only_be_stopped() {
+        let mut sim = Simulator::below_floor(3, 9);
         sim.set_tag("2");
-        assert_eq!(last_step(&sim), "restarting prod-s0-0");
-        sim.edit(|spec| spec.maintenance.hold_level = true);
-        sim.status.shards[0].level = Some(6);
-        assert!(last_step(&sim).contains("set maintenance.holdLevel to false"));
+        let steps = describe_steps(sim.clone(), &config()).unwrap();
+        assert!(
+            steps.len() == 1 && steps[0].starts_with("stops here: shard 0 has feature level 9"),
+            "{steps:?}"
+        );
+        sim.edit(|spec| spec.maintenance.hibernated = true);
+        assert_eq!(
+            describe_steps(sim, &config()).unwrap(),
+            ["stopping all members; their volumes are kept"]
+        );
     }
 }

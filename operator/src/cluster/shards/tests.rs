@@ -1,4 +1,3 @@
-use kvfleet_api::admin::{LEVEL_SHARDS, Role};
 use kvfleet_crds::{
     cluster::ShardStatus,
     conditions::{Observation, Reason, find, transition},
@@ -7,7 +6,7 @@ use kvfleet_crds::{
 
 use super::*;
 use crate::cluster::{
-    fixtures::{self, claim, observed, pod},
+    fixtures::{claim, observed, pod},
     observe::pod_state::PodState,
     plan::{Step, input::PlanInput},
     shard::{narrow, widen},
@@ -98,20 +97,17 @@ fn shard_reads_and_writes_only_its_own_status() {
 }
 
 #[test]
-fn shards_are_added_only_once_members_can_forward() {
+fn shards_are_added_only_at_the_floor() {
     let mut shard = observed(THREE);
     shard.status = part(0, true).status;
-    for (level, expected) in [(None, 1), (Some(LEVEL_SHARDS - 1), 1), (Some(LEVEL_SHARDS), 3)] {
+    for (level, expected) in [(None, 1), (Some(LEVEL_FLOOR - 1), 1), (Some(LEVEL_FLOOR), 3)] {
         shard.status.shards[0].level = level;
         assert_eq!(running_count(&shard.cluster, &shard.status, &[], |_| false), expected);
     }
     assert_eq!(running_count(&shard.cluster, &shard.status, &[], |shard| shard == 2), 2);
-    shard.status.shards[0].level = Some(LEVEL_SHARDS - 1);
-    let mut older = fixtures::report(0, Role::Primary);
-    older.supported_levels.highest = LEVEL_SHARDS - 1;
-    shard.members[0].report = Some(older);
+    shard.status.shards[0].level = None;
     let actual = count_mismatch(&shard, Some(&Step::Converged), 1).unwrap().to_string();
-    assert!(actual.contains("set spec.image"), "{actual}");
+    assert!(actual.contains("when shard 0 serves"), "{actual}");
     assert!(count_mismatch(&shard, Some(&Step::Converged), 3).is_none());
 }
 

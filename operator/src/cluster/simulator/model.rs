@@ -9,8 +9,8 @@
 
 mod certificates;
 mod classes;
+mod floor;
 mod membership;
-mod release_0_1;
 mod rollouts;
 mod switchover_tests;
 
@@ -72,7 +72,7 @@ impl Simulator {
         self.execute(decision, writes);
         before.check_invariants(self, &steps);
         self.tick();
-        before.check_no_mixed_releases(self);
+        before.check_no_mixed_images(self);
         steps
     }
 

@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use kvfleet_api::admin::{
-    ChangeKind, ChangeStage, LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, MembershipChange, Role,
+    ChangeKind, ChangeStage, LEVEL_FLOOR, LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, MembershipChange, Role,
 };
 use kvfleet_crds::cluster::Formation;
 
 use super::{SimMember, Simulator};
-use crate::cluster::observe::{
-    Claim, InfraState, Member, Observed, missing_nodes::NODE_GRACE_PERIOD, release_0_1, sizing, volumes::Volumes,
-};
+use crate::cluster::observe::{Claim, InfraState, Member, Observed, floor, missing_nodes::NODE_GRACE_PERIOD, sizing, volumes::Volumes};
 
 impl Simulator {
     pub(super) fn observe(&self) -> Observed {
@@ -46,9 +44,9 @@ impl Simulator {
             admin: None,
             fetch_error: None,
             restarting: None,
+            stop_required: None,
         };
 
-        release_0_1::translate(&mut observed);
         if observed.formation() == Formation::Pending {
             sizing::fit_to_membership(&mut observed, &self.names);
         }
@@ -56,6 +54,7 @@ impl Simulator {
             Some(problem) if Volumes::of(&observed).has_class_drift() => Some(problem.clone()),
             _ => None,
         };
+        observed.stop_required = floor::stop_required(std::slice::from_ref(&observed));
         observed
     }
 
@@ -98,11 +97,6 @@ impl Simulator {
             }
         };
 
-        let image = self
-            .pods
-            .get(&ordinal)
-            .and_then(|pod| pod.image.as_ref().or(pod.container_image.as_ref()));
-        let has_levels = image.is_none_or(|image| !self.images_of_0_1.contains(image));
         let member_info = |member: &SimMember| MemberInfo {
             id: member.id,
             name: self.pod_name(member.ordinal),
@@ -111,12 +105,15 @@ impl Simulator {
             role: role(member),
             lag: Some(if self.is_caught_up(member) { 0 } else { u64::MAX }),
             lag_bytes: None,
-            caught_up: has_levels && self.is_caught_up(member),
+            caught_up: self.is_caught_up(member),
             clock_skew_ms: None,
             heard_ms: self.is_live(member).then_some(0),
         };
 
         let (level, format) = self.versions;
+        let old_level = self.old_level(ordinal);
+        let highest = old_level.unwrap_or(level.max(LEVEL_FLOOR));
+        let may_serve = level >= LEVEL_FLOOR || old_level.is_some();
         Some(MemberReport {
             cluster_id: self.status.cluster_id.clone().unwrap_or_default(),
             shard: self.names.shard(),
@@ -131,8 +128,8 @@ impl Simulator {
             },
             reason: None,
             role: member.map(role),
-            ready: member.is_some_and(|member| member.voter) && self.leader.is_some() && !disk.fenced,
-            fenced: (has_levels && !disk.quarantined).then_some(disk.fenced),
+            ready: member.is_some_and(|member| member.voter) && self.leader.is_some() && !disk.fenced && may_serve,
+            fenced: (!disk.quarantined).then_some(disk.fenced),
             term: member.map_or(0, |_| self.term),
             leader: member.and(self.leader).map(|leader| MemberAddress {
                 id: leader.id,
@@ -158,12 +155,11 @@ impl Simulator {
                     entries_behind: None,
                     bytes_behind: None,
                 }),
-            level: (member.is_some() && has_levels).then_some(level),
+            level: (member.is_some() && highest > 0).then_some(level),
             level_held_by: Vec::new(),
-            supported_levels: if has_levels {
-                LevelRange { lowest: 1, highest: level }
-            } else {
-                LevelRange { lowest: 0, highest: 0 }
+            supported_levels: LevelRange {
+                lowest: highest.min(1),
+                highest,
             },
             storage_used: 0,
             disk: None,

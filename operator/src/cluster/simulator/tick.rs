@@ -1,6 +1,7 @@
 //! Advances time in a [`Simulator`]: pod lifecycle, volume binding, catch-up, replacements and elections.
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaimStatus, jiff::SignedDuration};
+use kvfleet_api::admin::LEVEL_FLOOR;
 
 use super::{SimMember, Simulator};
 use crate::cluster::{
@@ -37,6 +38,7 @@ impl Simulator {
                 ..PersistentVolumeClaimStatus::default()
             });
         }
+        self.raise_level();
         self.elect(None);
         self.advance_replacement();
         for ordinal in 0..MAX_PODS {
@@ -58,6 +60,20 @@ impl Simulator {
         let best = live().min_by_key(|member| (is_fenced(member), Some(*member) == steps_down, Some(*member) != self.leader));
         let has_quorum = live().count() * 2 > self.voters().count();
         self.leader = if has_quorum { best } else { None };
+    }
+
+    /// Raises the level to the floor. A leader with an old image obeys `holdLevel`.
+    fn raise_level(&mut self) {
+        let Some(leader) = self.leader.filter(|leader| self.is_live(leader)) else {
+            return;
+        };
+        let is_held = self.settings.as_ref().is_some_and(|(settings, _)| settings.hold_level);
+        if self
+            .old_level(leader.ordinal)
+            .is_none_or(|highest| highest >= LEVEL_FLOOR && !is_held)
+        {
+            self.versions.0 = self.versions.0.max(LEVEL_FLOOR);
+        }
     }
 
     /// Completes the replacement, or abandons it if it times out or the leader or the learner is gone.

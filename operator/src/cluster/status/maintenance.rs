@@ -134,11 +134,8 @@ impl MaintenanceState {
         {
             set(progressing, true, Reason::CHANGING_TLS, step);
         }
-        // A rollout in progress may bring the image that TLS needs.
-        let is_upgrading = |reason| reason == Reason::TLS_UNSUPPORTED && progressing.reason == Reason::ROLLING_OUT;
         if let Some((reason, message)) = &self.tls_problem
             && degraded.reason == Reason::HEALTHY
-            && !is_upgrading(*reason)
         {
             set(degraded, true, *reason, message);
         }

@@ -10,7 +10,7 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
-use kvfleet_api::access::TenantReport;
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     Tenant,
     names::{ClusterNames, LABEL_CLUSTER, LABEL_MANAGED_BY, MANAGER, tenant_endpoint},
@@ -38,9 +38,9 @@ use crate::{
 pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Error> {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
     let Some(cluster) = &observed.cluster else { return Ok(false) };
-    let Some(stored) = observed.lookup.report() else { return Ok(false) };
+    let Some(stored) = observed.lookup.stored() else { return Ok(false) };
     let Some(shard) = observed.lookup.shard() else { return Ok(false) };
-    if observed.consent.is_err() || stored.status.config.owner != names.owner || is_own(tenant, &stored.status) {
+    if observed.consent.is_err() || stored.config.owner != names.owner || is_own(tenant, stored) {
         return Ok(false);
     }
     let context = &shared.context;
@@ -67,8 +67,7 @@ pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Er
     };
     observed.input.confirm().await?;
     let name = tenant.name_any();
-    let change =
-        json!({ "metadata": { "resourceVersion": tenant.resource_version() }, "status": { "predecessorUid": stored.status.config.uid } });
+    let change = json!({ "metadata": { "resourceVersion": tenant.resource_version() }, "status": { "predecessorUid": stored.config.uid } });
     Api::<Tenant>::namespaced(context.client.clone(), &names.namespace)
         .patch_status(&name, &PatchParams::default(), &Patch::Merge(change))
         .await
@@ -76,7 +75,7 @@ pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Er
     let note = format!(
         "the Secret {} holds a token of an earlier Tenant of this name, which stays valid: to revoke it, set credentials.minGeneration to {}",
         proof.name_any(),
-        stored.status.config.credential_generation.saturating_add(1)
+        stored.config.credential_generation.saturating_add(1)
     );
     context.event(&**tenant, EventType::Normal, "TokenAdopted", "Reconcile", note).await;
     Ok(true)
@@ -117,10 +116,10 @@ fn is_endpoint_of(endpoint: &str, names: &TenantNames) -> bool {
 /// Returns the tenant's own token and those of its grants, during an overlap also of the previous generation. Signing is deterministic, so
 /// a Secret's token is valid if it equals one of them.
 fn valid_tokens(stored: &TenantReport, cluster_id: &str, shard: u32, signer: &Signer) -> Vec<String> {
-    let previous = stored.status.config.previous_credential_issued_at.map(|issued_at| {
+    let previous = stored.config.previous_credential_issued_at.map(|issued_at| {
         let mut previous = stored.clone();
-        previous.status.config.credential_generation = stored.status.config.credential_generation.saturating_sub(1);
-        previous.status.credential_issued_at = issued_at;
+        previous.config.credential_generation = stored.config.credential_generation.saturating_sub(1);
+        previous.credential_issued_at = issued_at;
         previous
     });
     let mut tokens = Vec::new();
@@ -234,10 +233,10 @@ mod tests {
         let mut stored = original.clone();
         let key = &orphans.signer;
         assert_eq!((hold(&stored, key), hold(&stored, &signer())), ([true, true], [false, false]));
-        stored.status.config.credential_generation = 2;
-        stored.status.credential_issued_at = 50;
+        stored.config.credential_generation = 2;
+        stored.credential_issued_at = 50;
         assert_eq!(hold(&stored, key), [false, false], "revoked");
-        stored.status.config.previous_credential_issued_at = Some(0);
+        stored.config.previous_credential_issued_at = Some(0);
         assert_eq!(hold(&stored, key), [true, true], "in the overlap of a rotation");
         stored.access.own_token = false;
         assert_eq!(hold(&stored, key), [false, true]);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt, api::ListParams};
-use kvfleet_api::access::{Holder, TenantReport};
+use kvfleet_api::{access::Holder, tenant::TenantReport};
 use kvfleet_crds::{
     Tenant,
     names::{ANNOTATION_GRANT, LABEL_GRANT_OF},

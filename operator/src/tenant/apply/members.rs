@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 
 use kvfleet_api::{
     Code,
-    access::{TenantExtras, TenantReport},
-    tenant::{DeleteMode, TenantConfig, TenantStatus},
+    tenant::{DeleteMode, TenantReport, TenantRequest},
 };
 use kvfleet_client::admin;
 
@@ -18,19 +17,13 @@ use crate::{
 };
 
 /// Replaces the tenant's configuration, all its grants, its weight and its options.
-pub async fn put(
-    members: &ShardMembers,
-    name: &str,
-    config: &TenantConfig,
-    extras: &TenantExtras,
-    _: Confirmation,
-) -> Result<TenantReport, Error> {
-    let put = |address| members.client().put_tenant_with_extras(address, name, config, extras);
+pub async fn put(members: &ShardMembers, name: &str, request: &TenantRequest, _: Confirmation) -> Result<TenantReport, Error> {
+    let put = |address| members.client().put_tenant(address, name, request);
     change(members, "put the tenant", name, put).await
 }
 
 /// Revokes access to a tenant and keeps its data.
-pub async fn release(members: &ShardMembers, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
+pub async fn release(members: &ShardMembers, TenantReport { name, config, .. }: &TenantReport, _: Confirmation) -> Result<(), Error> {
     let release = |address| members.client().delete_tenant(address, name, &config.uid, DeleteMode::Release);
     change(members, "release the tenant", name, release).await?;
     tracing::info!(
@@ -43,7 +36,7 @@ pub async fn release(members: &ShardMembers, TenantStatus { name, config, .. }: 
 }
 
 /// Deletes a tenant and its data.
-pub async fn destroy(members: &ShardMembers, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
+pub async fn destroy(members: &ShardMembers, TenantReport { name, config, .. }: &TenantReport, _: Confirmation) -> Result<(), Error> {
     let delete = |address| members.client().delete_tenant(address, name, &config.uid, DeleteMode::Delete);
     match change(members, "delete the tenant", name, delete).await {
         Ok(()) => tracing::info!(tenant = config.owner, name, "deleted the tenant's data"),

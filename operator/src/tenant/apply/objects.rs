@@ -8,7 +8,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
 use kube::ResourceExt;
-use kvfleet_api::access::TenantReport;
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     KvCluster,
     cluster::TlsMode,
@@ -69,7 +69,7 @@ impl SecretBuilder<'_> {
         };
         let password = host.and(token.as_ref());
         let entries = [
-            ("tenant", Some(self.stored.status.name.clone())),
+            ("tenant", Some(self.stored.name.clone())),
             ("endpoint", Some(self.connection.endpoint.clone())),
             ("tlsEndpoint", self.connection.tls_endpoint.clone()),
             ("ca.crt", self.connection.ca_bundle.clone()),
@@ -154,9 +154,9 @@ mod tests {
     fn stored() -> TenantReport {
         let mut stored =
             fixtures::stored_with_grants("{name: ops, secretName: ops, admin: true}, {name: web, serviceAccount: web, admin: true}");
-        stored.status.name = "shop".to_owned();
-        stored.status.id = 7;
-        stored.status.credential_issued_at = 1_790_000_000;
+        stored.name = "shop".to_owned();
+        stored.id = 7;
+        stored.credential_issued_at = 1_790_000_000;
         stored
     }
 

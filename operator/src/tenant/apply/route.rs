@@ -11,7 +11,7 @@ use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams},
 };
-use kvfleet_api::access::TenantReport;
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     KvCluster, Tenant,
     cluster::{Formation, MovePhase, MoveStatus},
@@ -165,7 +165,7 @@ pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarge
             report: stored.as_ref()?,
         })
     });
-    let current = copies::current(&found.collect::<Vec<_>>(), |stored| is_own(tenant, &stored.status));
+    let current = copies::current(&found.collect::<Vec<_>>(), |stored| is_own(tenant, stored));
     if let Some(to) = current.and_then(TenantCopy::left_for) {
         return Ok(availability(cluster, to).map_or_else(NameLocation::Unknown, |()| NameLocation::Moving));
     }

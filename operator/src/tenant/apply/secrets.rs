@@ -2,8 +2,8 @@
 //! grants. Secrets that the spec no longer names are deleted.
 
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::access::TenantReport;
-use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
+use kvfleet_api::tenant::TenantReport;
+use kvfleet_crds::{KvCluster, conditions::Reason};
 use serde_json::json;
 
 use super::{
@@ -23,11 +23,11 @@ use crate::{
             grants,
             outcome::{ApplyOutcome, CredentialsState, GrantSecrets},
         },
-        validate::acceptance::Acceptance,
     },
 };
 
-/// Writes the credentials of a placed tenant, even if only an earlier generation was accepted. Writes nothing while the cluster is paused.
+/// Writes the credentials of a placed tenant, even if only an earlier generation was accepted. Writes nothing while the cluster is paused
+/// or below the floor.
 pub async fn apply(observed: &TenantObservation<'_>, outcome: &mut ApplyOutcome, state: &mut ReconcileState) {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
     if shared.dirty_secrets.lock().remove(&key(&**tenant)) {
@@ -36,7 +36,7 @@ pub async fn apply(observed: &TenantObservation<'_>, outcome: &mut ApplyOutcome,
     }
     outcome.report.endpoint = observed.cluster.as_ref().map(|cluster| Connection::of(names, cluster).endpoint);
     match (&observed.cluster, outcome.report.stored.clone()) {
-        (Some(cluster), Some(stored)) if outcome.report.acceptance != Acceptance::Paused => {
+        (Some(cluster), Some(stored)) if !outcome.report.acceptance.is_deferred() => {
             Box::pin(write_all(observed, cluster, &stored, outcome, state)).await;
         }
         _ if outcome.report.credentials == CredentialsState::Written && state.secret == CachedSecret::Unknown => {
@@ -89,24 +89,19 @@ async fn write_all(
         let uid = tenant.metadata.uid.as_deref().unwrap_or_default();
         shared.context.signed_tenants.record(&names.cluster, uid, builder.signer.key_id());
     }
-    let mut grants = grants::report(tenant, cluster, stored, &secrets, outcome);
+    let mut grants = grants::report(tenant, cluster, stored, &secrets);
     if let Some(obstacle) = redis_obstacle {
         grants.problem.get_or_insert((Reason::CREDENTIALS_PENDING, obstacle.to_owned()));
     }
-    if is_own_written && (delivers_own_token(tenant) || !wanted.is_empty()) {
-        outcome.report.token = Some(rotation::delivered_status(
-            tenant,
-            &stored.status,
-            &grants.statuses,
-            Timestamp::now(),
-        ));
+    let had_token = tenant.status.as_ref().is_some_and(|status| status.credentials.is_some());
+    if is_own_written && (tenant.spec.credentials.has_token() || had_token || !wanted.is_empty()) {
+        outcome.report.token = Some(rotation::delivered_status(tenant, stored, &grants.statuses, Timestamp::now()));
     }
     outcome.report.grants = Some(grants);
 }
 
 fn record_own(outcome: &mut ApplyOutcome, result: Result<CredentialsState, Error>) {
     outcome.report.credentials = match result {
-        Ok(CredentialsState::Written) if outcome.is_rotation_postponed => CredentialsState::Overdue,
         Ok(credentials) => credentials,
         Err(error) => CredentialsState::Failed(chain(outcome.failure.insert(error))),
     };
@@ -118,12 +113,6 @@ fn may_have_grant_secrets(observed: &TenantObservation<'_>) -> bool {
     let in_status = tenant.status.as_ref().is_some_and(|status| !status.grants.is_empty());
     let was_stored = observed.lookup.report_for(tenant).is_some_and(|own| !own.access.grants.is_empty());
     !tenant.spec.grants.is_empty() || in_status || was_stored
-}
-
-/// Below the feature level for grants, members accept the own token regardless of `credentials.token`. It then stays in the Secret if it
-/// was delivered before, because its clients have no other credential yet.
-fn delivers_own_token(tenant: &Tenant) -> bool {
-    tenant.spec.credentials.has_token() || tenant.status.as_ref().is_some_and(|status| status.credentials.is_some())
 }
 
 /// Checks that the Secret still exists when no token can be issued, so that status does not report a deleted Secret.
@@ -153,7 +142,7 @@ async fn secret_builder<'a>(
         stored,
         shard,
         signer: input.shared.signers.get(cluster).await?,
-        redis: RedisPort::for_tenant(input, cluster).await?,
+        redis: RedisPort::of(cluster),
         template: input.tenant.spec.credentials.secret_template.clone(),
     })
 }
@@ -165,7 +154,7 @@ async fn write_own(
     cached: &mut CachedSecret,
 ) -> Result<CredentialsState, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
-    let desired = if delivers_own_token(tenant) {
+    let desired = if tenant.spec.credentials.has_token() {
         builder.own()
     } else {
         builder.own_without_token()

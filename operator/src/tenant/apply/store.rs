@@ -5,7 +5,10 @@
 use std::time::{Duration, Instant};
 
 use kube::runtime::reflector::ObjectRef;
-use kvfleet_api::{Code, access::TenantReport, tenant::TenantState};
+use kvfleet_api::{
+    Code,
+    tenant::{TenantReport, TenantState},
+};
 use kvfleet_crds::{Tenant, conditions::Reason};
 use kvfleet_sync::backoff::doubled;
 
@@ -16,14 +19,10 @@ use crate::{
     tenant::{
         observe::{
             fetch::{Lookup, TenantObservation},
-            input::{Confirmation, ReconcileInput},
+            input::ReconcileInput,
             members::ShardMembers,
         },
-        plan::{
-            Source,
-            config::{DesiredConfig, stored_access},
-            rotation::ValidTokens,
-        },
+        plan::{Source, config::DesiredConfig},
         shared::SharedState,
         status::stored::{StoreResult, StoredTenant},
         validate::rejection::TenantRejection,
@@ -53,7 +52,7 @@ pub async fn store(observed: &TenantObservation<'_>, desired: &DesiredConfig, so
     }
 
     // The Tenant was deleted and recreated before the old one was released.
-    if let Some(TenantReport { status: old, .. }) = stored
+    if let Some(old) = stored
         && old.config.uid != desired.validated.uid
         && old.state == TenantState::Active
         && old.config.owner == desired.validated.owner
@@ -61,18 +60,18 @@ pub async fn store(observed: &TenantObservation<'_>, desired: &DesiredConfig, so
         members::release(members, old, input.confirm().await?).await?;
     }
 
-    let own = stored.filter(|stored| stored.status.config.uid == desired.validated.uid);
+    let own = stored.filter(|stored| stored.config.uid == desired.validated.uid);
     let unchanged = own.filter(|own| desired.is_stored_in(own));
     let report = match unchanged {
         Some(own) => own.clone(),
-        None => match put_or_postpone(members, &names.tenant, desired, own, input.confirm().await?).await {
+        None => match members::put(members, &names.tenant, &desired.to_request(own), input.confirm().await?).await {
             Ok(report) => check_not_moved(input, stored, report)?,
             Err(error) => return classify(input, members, error),
         },
     };
 
     // A revision that every member has applied stays applied, because logs never move back. Status is trusted only for its own Tenant.
-    let revision = report.status.revision;
+    let revision = report.revision;
     let applied = tenant.status.as_ref().and_then(|status| status.applied_revision);
     let lagging = if unchanged.is_some() && applied == Some(revision) {
         Vec::new()
@@ -90,7 +89,7 @@ pub async fn store(observed: &TenantObservation<'_>, desired: &DesiredConfig, so
 /// Fails if a whole move has overtaken the write, which then created an empty tenant. That gets no token, and the resync releases it.
 fn check_not_moved(input: &ReconcileInput<'_>, before: Option<&TenantReport>, after: TenantReport) -> Result<TenantReport, Error> {
     let names = &input.names;
-    if before.is_some_and(|before| (before.status.id, before.origin) != (after.status.id, after.origin)) {
+    if before.is_some_and(|before| (before.id, before.origin) != (after.id, after.origin)) {
         let mut relocated = input.shared.relocated.lock();
         relocated.entry(names.cluster.clone()).or_default().insert(names.tenant.clone());
         return Err(Error::Moving);
@@ -98,7 +97,7 @@ fn check_not_moved(input: &ReconcileInput<'_>, before: Option<&TenantReport>, af
     tracing::info!(
         tenant = names.owner,
         name = names.tenant,
-        revision = after.status.revision,
+        revision = after.revision,
         "stored the tenant configuration"
     );
     Ok(after)
@@ -126,51 +125,6 @@ fn classify(input: &ReconcileInput<'_>, members: &ShardMembers, error: Error) ->
     }
 }
 
-/// Stores the configuration without the parts that members of an older release or feature level do not support. The options are
-/// postponed first, then the weight, then the grants. A rotation is postponed if the members accept only one token, because it would lock
-/// clients out.
-async fn put_or_postpone(
-    members: &ShardMembers,
-    name: &str,
-    desired: &DesiredConfig,
-    own: Option<&TenantReport>,
-    confirmation: Confirmation,
-) -> Result<TenantReport, Error> {
-    let mut desired = desired.clone();
-    let own_status = own.map(|own| &own.status);
-    let own_access = stored_access(own);
-    let own_weight = own.map(|own| own.weight).unwrap_or_default();
-    let own_options = own.map(|own| own.options).unwrap_or_default();
-
-    // Each part is postponed at most once.
-    loop {
-        let config = desired.to_request(own_status);
-        let result = members::put(members, name, &config, &desired.extras(), confirmation).await;
-        let Err(Error::Member { source, .. }) = &result else {
-            return result;
-        };
-        let rotated = own_status.filter(|own| desired.tokens.previous.is_some() && desired.tokens != ValidTokens::of(own));
-        match (source.code(), rotated) {
-            (Some(Code::NotYetSupported), _) if !desired.validated.options.is_default() && own_options.is_default() => {
-                desired.validated.options.postpone(&mut desired.validated.limits);
-            }
-            (Some(Code::NotYetSupported), _) if desired.access.has_passwords() && !own_access.has_passwords() => {
-                desired.access = desired.access.without_passwords();
-            }
-            (Some(Code::NotYetSupported), _) if desired.access.has_several_claims() && !own_access.has_several_claims() => {
-                desired.access.grants.retain(|grant| !grant.holder.has_several_claims());
-            }
-            (Some(Code::NotYetSupported), _) if desired.validated.weight != own_weight => desired.validated.weight = own_weight,
-            (Some(Code::NotYetSupported), _) if desired.access != own_access => desired.access = own_access.clone(),
-            (Some(Code::NotYetSupported | Code::InvalidBody), Some(own)) => desired.tokens = ValidTokens::of(own),
-            _ => return result,
-        }
-        if let Some(own) = own.filter(|own| desired.is_stored_in(own)) {
-            return Ok(own.clone());
-        }
-    }
-}
-
 /// Waits briefly for all members to apply `revision`, and returns those that have not. Does not wait for members that are down: the Tenant
 /// is requeued once all have applied it.
 async fn await_enforced(shared: &SharedState, tenant: &Tenant, cluster: &Key, members: &ShardMembers, revision: u64) -> Vec<String> {
@@ -194,9 +148,9 @@ async fn await_enforced(shared: &SharedState, tenant: &Tenant, cluster: &Key, me
 }
 
 fn falls_below_use(old: &TenantReport, new: &TenantReport) -> bool {
-    let before = &old.status.config.limits;
-    let after = &new.status.config.limits;
-    let usage = &new.status.usage;
+    let before = &old.config.limits;
+    let after = &new.config.limits;
+    let usage = &new.usage;
     (after.quota_storage < before.quota_storage && usage.storage > after.quota_storage)
         || (after.quota_keys < before.quota_keys && usage.keys > after.quota_keys)
 }

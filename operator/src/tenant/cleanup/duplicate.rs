@@ -21,7 +21,7 @@ pub async fn release(context: &Context, cluster: &KvCluster, members: &ShardMemb
     let Some(confirmation) = confirm_cluster(context, cluster).await? else {
         return Ok(());
     };
-    let name = &current.report.status.name;
+    let name = &current.report.name;
     let shard = members.shard();
     // Shards are listed at different times, so a normal move can look like two copies. A read that follows that of `current` cannot.
     let Some(report) = &members.tenant(name).await? else {
@@ -40,5 +40,5 @@ pub async fn release(context: &Context, cluster: &KvCluster, members: &ShardMemb
     context
         .event(cluster, EventType::Warning, "DuplicateTenant", "Reconcile", note)
         .await;
-    apply::members::release(members, &report.status, confirmation).await
+    apply::members::release(members, report, confirmation).await
 }

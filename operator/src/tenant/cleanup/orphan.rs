@@ -2,17 +2,14 @@
 //!
 //! The tenant is released if its Tenant is deleted, and suspended if the cluster no longer allows its namespace. Caches can lag, so access
 //! is revoked only after a read from the API server. `maintenance.readOnly` applies too. Access is never widened here, because that needs
-//! the Tenant's spec.
+//! the Tenant's spec. These steps also run below the floor: every release supports them, and no status could report that they wait.
 
 use kube::{
     Api,
     api::{ApiResource, DynamicObject},
     runtime::reflector::ObjectRef,
 };
-use kvfleet_api::{
-    access::TenantReport,
-    tenant::{Access, TenantState, TenantStatus},
-};
+use kvfleet_api::tenant::{Access, TenantReport, TenantRequest, TenantState};
 use kvfleet_crds::{KvCluster, Tenant};
 use serde_json::Value;
 
@@ -32,8 +29,7 @@ enum Step {
     RefuseWrites,
 }
 
-pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &ShardMembers, report: &TenantReport) -> Result<(), Error> {
-    let stored = &report.status;
+pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &ShardMembers, stored: &TenantReport) -> Result<(), Error> {
     let Some(step) = next_step(shared, cluster, stored).await? else {
         return Ok(());
     };
@@ -52,13 +48,14 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
             }
         }
         Step::Suspend | Step::RefuseWrites => {
-            let mut config = stored.config.clone();
-            config.limits.access = if step == Step::Suspend {
+            let mut request = TenantRequest::from(stored);
+            request.config.limits.access = if step == Step::Suspend {
                 Access::Suspended
             } else {
                 Access::ReadOnly
             };
-            put(members, &stored.name, &config, &report.extras(), confirmation).await?;
+            put(members, &stored.name, &request, confirmation).await?;
+            let config = request.config;
             tracing::info!(tenant = config.owner, access = ?config.limits.access, "restricted the access of an unreadable Tenant");
         }
     }
@@ -66,7 +63,7 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
 }
 
 /// Returns no step while the cluster is paused, or for a tenant of an unwatched namespace.
-async fn next_step(shared: &SharedState, cluster: &KvCluster, stored: &TenantStatus) -> Result<Option<Step>, Error> {
+async fn next_step(shared: &SharedState, cluster: &KvCluster, stored: &TenantReport) -> Result<Option<Step>, Error> {
     let context = &shared.context;
     let Some((namespace, name)) = stored.config.owner.split_once('/') else {
         return Ok(None);

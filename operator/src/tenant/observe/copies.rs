@@ -2,7 +2,7 @@
 //!
 //! A move leaves a row on its source until it is finished. A rebuild or old volumes can bring back a copy from before a move.
 
-use kvfleet_api::{access::TenantReport, tenant::TenantState};
+use kvfleet_api::tenant::{TenantReport, TenantState};
 
 #[derive(Clone, Copy, Debug)]
 pub struct TenantCopy<'a> {
@@ -18,19 +18,19 @@ impl TenantCopy<'_> {
     }
 
     pub fn is_served(self) -> bool {
-        self.report.status.state == TenantState::Active && self.left_for().is_none()
+        self.report.state == TenantState::Active && self.left_for().is_none()
     }
 
     /// Whether this is a later state of the same tenant. The moves of a deleted tenant do not count against a new one with its name.
     pub fn supersedes(self, other: TenantCopy<'_>) -> bool {
-        let is_same = self.identity() == other.identity() || self.report.status.config.uid == other.report.status.config.uid;
+        let is_same = self.identity() == other.identity() || self.report.config.uid == other.report.config.uid;
         is_same && self.progress() > other.progress()
     }
 
     fn identity(self) -> (u32, u32) {
         self.report
             .origin
-            .map_or((self.shard, self.report.status.id), |origin| (origin.shard, origin.id))
+            .map_or((self.shard, self.report.id), |origin| (origin.shard, origin.id))
     }
 
     fn progress(self) -> (u64, bool) {
@@ -46,7 +46,7 @@ pub fn current<'a>(copies: &[TenantCopy<'a>], is_own: impl Fn(&TenantReport) -> 
         .iter()
         .copied()
         .filter(|copy| !copies.iter().any(|other| other.supersedes(*copy)));
-    latest.max_by_key(|copy| (is_own(copy.report), copy.is_served(), copy.report.status.usage.keys))
+    latest.max_by_key(|copy| (is_own(copy.report), copy.is_served(), copy.report.usage.keys))
 }
 
 #[cfg(test)]
@@ -57,7 +57,7 @@ mod tests {
     use crate::tenant::fixtures::stored_tenant;
 
     fn row(moves: u64, keys: u64, left_for: Option<u32>) -> TenantReport {
-        let mut report = TenantReport::from(stored_tenant());
+        let mut report = stored_tenant();
         let left = Some(Left {
             freeze: 1,
             revision: 2,
@@ -70,14 +70,14 @@ mod tests {
             freeze: None,
             left,
         });
-        report.status.usage.keys = keys;
+        report.usage.keys = keys;
         report
     }
 
     #[test]
     fn copy_with_more_moves_is_current_unless_it_is_another_tenant() {
         let mut deleted = row(5, 9, None);
-        deleted.status.config.uid = "u0".to_owned();
+        deleted.config.uid = "u0".to_owned();
         deleted.origin.as_mut().unwrap().id = 7;
         for (case, rows, expected) in [
             ("committed", [row(0, 9, Some(1)), row(1, 1, None)], 1),
@@ -88,11 +88,7 @@ mod tests {
             ("old volumes of a deleted tenant", [row(0, 1, None), deleted], 0),
         ] {
             let copies: Vec<_> = (0..).zip(&rows).map(|(shard, report)| TenantCopy { shard, report }).collect();
-            assert_eq!(
-                current(&copies, |row| row.status.config.uid == "u1").unwrap().shard,
-                expected,
-                "{case}"
-            );
+            assert_eq!(current(&copies, |row| row.config.uid == "u1").unwrap().shard, expected, "{case}");
         }
     }
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use kube::ResourceExt;
-use kvfleet_api::{access::TenantReport, tenant::TenantStatus};
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
 use super::{consent::Consent, input::ReconcileInput, members::ShardMembers, passwords};
@@ -68,7 +68,7 @@ pub enum Lookup {
 impl Lookup {
     /// Returns the stored tenant if it belongs to this Tenant.
     pub fn report_for(&self, tenant: &Tenant) -> Option<&TenantReport> {
-        self.report().filter(|stored| is_own(tenant, &stored.status))
+        self.stored().filter(|stored| is_own(tenant, stored))
     }
 
     /// Returns the owner of the name according to the members. A Tenant with the same namespace and name owns it regardless of uid, because
@@ -99,12 +99,8 @@ impl Lookup {
         }
     }
 
-    pub fn stored(&self) -> Option<&TenantStatus> {
-        self.report().map(|stored| &stored.status)
-    }
-
-    /// Like [`Lookup::stored`], with the tenant's grants.
-    pub fn report(&self) -> Option<&TenantReport> {
+    /// Returns the tenant that is stored under the name, whoever owns it.
+    pub fn stored(&self) -> Option<&TenantReport> {
         match self {
             Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } | Lookup::Moving => None,
             Lookup::Reached { stored, .. } => stored.as_deref(),
@@ -112,7 +108,7 @@ impl Lookup {
     }
 }
 
-fn name_owner<'a>(owner: &str, stored: Option<&'a TenantStatus>) -> NameOwner<'a> {
+fn name_owner<'a>(owner: &str, stored: Option<&'a TenantReport>) -> NameOwner<'a> {
     match stored {
         None => NameOwner::Free,
         Some(stored) if stored.config.owner == owner => NameOwner::Own,
@@ -233,7 +229,7 @@ mod tests {
     #[test]
     fn name_owner_follows_the_stored_tenant() {
         for state in [TenantState::Active, TenantState::Released] {
-            let stored = TenantStatus { state, ..stored_tenant() };
+            let stored = TenantReport { state, ..stored_tenant() };
             assert_eq!(name_owner("apps/acme", Some(&stored)), NameOwner::Own);
             assert_eq!(name_owner("apps/y", Some(&stored)), NameOwner::Other("apps/acme"));
         }

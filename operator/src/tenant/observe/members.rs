@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::future;
-use kvfleet_api::{Code, access::TenantReport, admin::MemberReport, backup::NoteRequest};
+use kvfleet_api::{Code, admin::MemberReport, backup::NoteRequest, tenant::TenantReport};
 use kvfleet_client::admin::{self, AdminClient};
 use kvfleet_crds::{KvCluster, names::ClusterNames};
 
@@ -65,13 +65,11 @@ impl ShardMembers {
     }
 
     pub async fn tenant(&self, name: &str) -> Result<Option<TenantReport>, Error> {
-        self.try_each("read the tenant", |address| self.client.tenant_report(address, name))
-            .await
+        self.try_each("read the tenant", |address| self.client.tenant(address, name)).await
     }
 
     pub async fn tenants(&self) -> Result<Vec<TenantReport>, Error> {
-        self.try_each("list the tenants", |address| self.client.tenant_reports(address))
-            .await
+        self.try_each("list the tenants", |address| self.client.tenants(address)).await
     }
 
     /// Stores a note of a restore unless it exists, and returns the stored text.

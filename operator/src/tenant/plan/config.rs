@@ -1,8 +1,8 @@
 //! The configuration that the members must store for a Tenant: its limits, weight, options, valid tokens and grants.
 
 use kvfleet_api::{
-    access::{TenantAccess, TenantExtras, TenantReport},
-    tenant::{Access, TenantConfig, TenantState, TenantStatus},
+    access::TenantAccess,
+    tenant::{Access, TenantConfig, TenantReport, TenantRequest, TenantState},
 };
 use kvfleet_crds::KvCluster;
 
@@ -12,7 +12,6 @@ use super::{
 };
 use crate::tenant::validate::{ValidatedTenant, grants, resolve, with_limits};
 
-#[derive(Clone)]
 pub struct DesiredConfig {
     pub validated: ValidatedTenant,
     pub tokens: ValidTokens,
@@ -25,11 +24,11 @@ impl DesiredConfig {
         let own = input.own();
         // A different uid would make the members reject an inherited token.
         if let Some(own) = own {
-            validated.uid.clone_from(&own.status.config.uid);
+            validated.uid.clone_from(&own.config.uid);
         }
         DesiredConfig {
             validated,
-            tokens: rotation::desired(input.tenant, input.stored().map(|stored| &stored.status), input.now),
+            tokens: rotation::desired(input.tenant, input.stored(), input.now),
             access: grants::resolve_with(input.tenant, &stored_access(own), input.passwords).access,
         }
     }
@@ -38,20 +37,20 @@ impl DesiredConfig {
     /// grants have no ceiling and follow the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended
     /// and the spec is ignored.
     pub fn fallback(input: &PlanInput<'_>, cluster: &KvCluster, own: &TenantReport) -> Self {
-        let mut limits = own.status.config.limits.clone();
+        let mut limits = own.config.limits.clone();
         limits.access = Access::Suspended;
         let mut desired = DesiredConfig {
             validated: ValidatedTenant {
-                uid: own.status.config.uid.clone(),
+                uid: own.config.uid.clone(),
                 options: own.options,
                 ..with_limits(input.tenant, cluster, limits, own.weight)
             },
-            tokens: ValidTokens::of(&own.status),
+            tokens: ValidTokens::of(own),
             access: own.access.clone(),
         };
         if input.consent.is_ok() {
             desired.validated.limits.access = resolve::effective_access(&input.tenant.spec, cluster);
-            desired.tokens = rotation::desired(input.tenant, Some(&own.status), input.now);
+            desired.tokens = rotation::desired(input.tenant, Some(own), input.now);
             desired.access = grants::resolve_with(input.tenant, &own.access, input.passwords).access;
         }
         desired
@@ -68,27 +67,23 @@ impl DesiredConfig {
             credential_generation: _,
             previous_credential_issued_at: _,
             limits,
-        } = &report.status.config;
-        report.status.state == TenantState::Active
+        } = &report.config;
+        report.state == TenantState::Active
             && *uid == self.validated.uid
             && *owner == self.validated.owner
             && *limits == self.validated.limits
             && report.access == self.access
             && report.weight == self.validated.weight
             && report.options == self.validated.options
-            && ValidTokens::of(&report.status) == self.tokens
-    }
-
-    pub fn extras(&self) -> TenantExtras {
-        TenantExtras::new(self.access.clone(), self.validated.weight, self.validated.options)
+            && ValidTokens::of(report) == self.tokens
     }
 
     /// Builds the request, with generations no lower than the stored ones. A recreated KvCluster restarts its generation while its volumes
     /// keep the old one, and so does a Tenant after an etcd restore. Members therefore cannot reject an outdated spec, so this is safe only
     /// with a confirmed input.
-    pub fn to_request(&self, own: Option<&TenantStatus>) -> TenantConfig {
+    pub fn to_request(&self, own: Option<&TenantReport>) -> TenantRequest {
         let validated = &self.validated;
-        TenantConfig {
+        let config = TenantConfig {
             uid: validated.uid.clone(),
             owner: validated.owner.clone(),
             generation: validated.generation.max(own.map_or(0, |own| own.config.generation)),
@@ -96,18 +91,23 @@ impl DesiredConfig {
             credential_generation: self.tokens.generation,
             previous_credential_issued_at: self.tokens.previous,
             limits: validated.limits.clone(),
+        };
+        TenantRequest {
+            config,
+            access: self.access.clone(),
+            weight: validated.weight,
+            options: validated.options,
         }
     }
 }
 
-pub fn stored_access(own: Option<&TenantReport>) -> TenantAccess {
+fn stored_access(own: Option<&TenantReport>) -> TenantAccess {
     own.map(|own| own.access.clone()).unwrap_or_default()
 }
 
 /// Whether the spec revokes access, a token or a grant that the members still accept.
-pub fn revokes(input: &PlanInput<'_>, cluster: &KvCluster, report: &TenantReport) -> bool {
+pub fn revokes(input: &PlanInput<'_>, cluster: &KvCluster, own: &TenantReport) -> bool {
     let spec = &input.tenant.spec;
-    let own = &report.status;
     let narrows = matches!(
         (own.config.limits.access, resolve::effective_access(spec, cluster)),
         (Access::ReadWrite, Access::ReadOnly | Access::Suspended) | (Access::ReadOnly, Access::Suspended)
@@ -117,5 +117,5 @@ pub fn revokes(input: &PlanInput<'_>, cluster: &KvCluster, report: &TenantReport
     let oldest = tokens.generation.saturating_sub(u64::from(tokens.previous.is_some()));
     let revokes_token = spec.credentials.min_generation.is_some_and(|min| oldest < min);
 
-    own.state == TenantState::Active && (narrows || revokes_token || grants::revokes(input.tenant, &report.access, input.passwords))
+    own.state == TenantState::Active && (narrows || revokes_token || grants::revokes(input.tenant, &own.access, input.passwords))
 }

@@ -1,9 +1,10 @@
 //! The part of the observation that the plan reads. It holds no client, so the plan cannot do I/O.
 
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::access::TenantReport;
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{KvCluster, Tenant};
 
+use crate::floor;
 use crate::tenant::names::is_own;
 use crate::tenant::observe::{
     consent::Consent,
@@ -59,12 +60,14 @@ impl<'a> PlanInput<'a> {
 
     /// Returns the stored tenant if it belongs to this Tenant.
     pub fn own(&self) -> Option<&'a TenantReport> {
-        self.stored().filter(|stored| is_own(self.tenant, &stored.status))
+        self.stored().filter(|stored| is_own(self.tenant, stored))
     }
 
-    /// Returns the cluster and this Tenant's stored tenant, unless the cluster is paused or being deleted.
+    /// Returns the cluster and this Tenant's stored tenant, unless the cluster is paused, below the floor or being deleted.
     pub fn writable(&self) -> Option<(&'a KvCluster, &'a TenantReport)> {
-        let accepts_writes = |cluster: &&KvCluster| !cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();
+        let accepts_writes = |cluster: &&KvCluster| {
+            !cluster.spec.maintenance.paused && !floor::is_below(cluster) && cluster.metadata.deletion_timestamp.is_none()
+        };
         self.cluster.filter(accepts_writes).zip(self.own())
     }
 }

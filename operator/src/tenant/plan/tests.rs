@@ -1,7 +1,7 @@
 use k8s_openapi::jiff::Timestamp;
 use kvfleet_api::{
-    access::{TenantAccess, TenantReport},
-    tenant::{Access, TenantLimits, TenantStatus, Weight},
+    access::TenantAccess,
+    tenant::{Access, TenantLimits, TenantReport, Weight},
 };
 use kvfleet_crds::conditions::Reason;
 
@@ -21,7 +21,8 @@ fn plan_for(facts: &str, spec: &str, stored: &TenantReport) -> Plan {
         .filter(|field| has(field))
         .collect();
     let maintenance: Vec<String> = maintenance.iter().map(|field| format!("{field}: true")).collect();
-    let cluster = cluster(&format!("maintenance: {{{}}}", maintenance.join(", ")));
+    let mut cluster = cluster(&format!("maintenance: {{{}}}", maintenance.join(", ")));
+    cluster.status = has("old").then(|| serde_yaml::from_str("shards: [{index: 0, level: 10}, {index: 1, level: 9}]").unwrap());
     let tenant = tenant("name: acme, uid: u1", spec);
     let rejection = TenantRejection {
         reason: Reason::NAMESPACE_NOT_ALLOWED,
@@ -68,6 +69,7 @@ fn plan_for(facts: &str, spec: &str, stored: &TenantReport) -> Plan {
 fn describe(plan: &Plan) -> String {
     match plan {
         Plan::Skip => "skip".to_owned(),
+        Plan::Wait(Acceptance::StopRequired(_)) => "wait: StopRequired".to_owned(),
         Plan::Wait(acceptance) => format!("wait: {acceptance:?}"),
         Plan::Fail(Error::Moving) => "moving".to_owned(),
         Plan::Fail(_) => "fail".to_owned(),
@@ -94,6 +96,10 @@ fn plan_follows_the_observation() {
         ("paused", "", "wait: Paused"),
         ("paused invalid", "", "wait: Paused"),
         ("paused denied", "", "reject"),
+        // So does any shard below the floor.
+        ("old", "access: Suspended", "wait: StopRequired"),
+        ("old new", "", "wait: StopRequired"),
+        ("old denied", "", "reject"),
         ("new restore", "", r#"wait: Restoring("r")"#),
         ("new standby", "", r#"wait: Standby("r")"#),
         ("standby", "", "spec"),
@@ -116,11 +122,7 @@ fn plan_follows_the_observation() {
         ("no-finalizer denied busy", "", "skip"),
         ("no-finalizer paused", "access: Suspended", "fail"),
     ] {
-        assert_eq!(
-            describe(&plan_for(facts, spec, &stored_tenant().into())),
-            expected,
-            "{facts}; {spec}"
-        );
+        assert_eq!(describe(&plan_for(facts, spec, &stored_tenant())), expected, "{facts}; {spec}");
     }
 }
 
@@ -130,10 +132,10 @@ fn removed_grant_or_accepted_old_token_bypasses_the_finalizer() {
     assert!(is_stored("", &stored_with_grants(OPS)));
 
     let second = "credentials: {minGeneration: 2}";
-    let mut own = TenantReport::from(stored_tenant());
-    own.status.config.credential_generation = 2;
+    let mut own = stored_tenant();
+    own.config.credential_generation = 2;
     assert!(!is_stored(second, &own));
-    own.status.config.previous_credential_issued_at = Some(1);
+    own.config.previous_credential_issued_at = Some(1);
     assert!(is_stored(second, &own), "the first token is still accepted");
 }
 
@@ -174,10 +176,10 @@ fn only_relevant_changes_are_proposed() {
         tokens: ValidTokens::of(&stored_tenant()),
         access: TenantAccess::default(),
     };
-    let is_current = |change: &dyn Fn(&mut TenantStatus)| {
+    let is_current = |change: &dyn Fn(&mut TenantReport)| {
         let mut status = stored_tenant();
         change(&mut status);
-        desired.is_stored_in(&status.into())
+        desired.is_stored_in(&status)
     };
     assert!(is_current(&|status| status.config.generation = 2));
     // The KvCluster had four edits that affect no Tenant, or was recreated and restarted its generation.
@@ -185,7 +187,7 @@ fn only_relevant_changes_are_proposed() {
         assert!(is_current(&|status| status.config.cluster_generation = cluster_generation));
     }
     for different in [
-        &(|status: &mut TenantStatus| status.config.limits.quota_keys = 1) as &dyn Fn(&mut TenantStatus),
+        &(|status: &mut TenantReport| status.config.limits.quota_keys = 1) as &dyn Fn(&mut TenantReport),
         &|status| status.config.previous_credential_issued_at = Some(1),
         &|status| status.config.uid = "u0".to_owned(),
         &|status| status.config.credential_generation = 0,
@@ -194,10 +196,10 @@ fn only_relevant_changes_are_proposed() {
         assert!(!is_current(different));
     }
     assert!(!desired.is_stored_in(&stored_with_grants(OPS)));
-    let mut weighted = TenantReport::from(stored_tenant());
+    let mut weighted = stored_tenant();
     weighted.weight = Weight::MAX;
     assert!(!desired.is_stored_in(&weighted));
-    let mut raised = TenantReport::from(stored_tenant());
+    let mut raised = stored_tenant();
     raised.options.raised_value_size = true;
     assert!(!desired.is_stored_in(&raised));
 }

@@ -7,7 +7,6 @@ use std::{
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
-use kvfleet_api::access::{LEVEL_ACCESS, LEVEL_CLAIMS, LEVEL_PASSWORDS};
 use kvfleet_crds::{
     KvCluster, KvRestore,
     cluster::{MovePhase, Tenancy, TlsMode},
@@ -15,6 +14,7 @@ use kvfleet_crds::{
 };
 
 use crate::{
+    floor,
     runtime::key::Key,
     tenant::{apply::route, observe::redis_port::RedisPort, shared::SharedState},
 };
@@ -38,6 +38,7 @@ struct ClusterSummary {
     /// `tenancy` does not show whether its default `maxValueSize` is explicit, which decides the options of a Tenant.
     sets_value_size: bool,
     is_paused: bool,
+    is_below_floor: bool,
     is_hibernated: bool,
     is_read_only: bool,
     is_deleting: bool,
@@ -60,9 +61,6 @@ struct ClusterSummary {
 struct ShardSummary {
     /// The member that formed the group. A different id means a new group with a new log.
     bootstrap_id: Option<String>,
-    supports_grants: bool,
-    supports_claims: bool,
-    supports_passwords: bool,
     available: Option<String>,
     /// Detects that `Available` changed and changed back between two events, so that Tenants that saw the first change are requeued.
     available_since: Option<Time>,
@@ -136,6 +134,7 @@ impl ClusterSummary {
             }),
             sets_value_size: cluster.is_some_and(|cluster| cluster.spec.tenancy.defaults.limits.max_value_size.is_some()),
             is_paused: cluster.is_some_and(|cluster| cluster.spec.maintenance.paused),
+            is_below_floor: cluster.is_some_and(floor::is_below),
             is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),
             is_read_only: cluster.is_some_and(|cluster| cluster.spec.maintenance.read_only),
             is_deleting: cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some()),
@@ -174,9 +173,6 @@ impl ShardSummary {
         let available = route::available_condition(cluster, index);
         ShardSummary {
             bootstrap_id: own.and_then(|shard| shard.bootstrap_id.clone()),
-            supports_grants: own.is_some_and(|shard| shard.level >= Some(LEVEL_ACCESS)),
-            supports_claims: own.is_some_and(|shard| shard.level >= Some(LEVEL_CLAIMS)),
-            supports_passwords: own.is_some_and(|shard| shard.level >= Some(LEVEL_PASSWORDS)),
             available_since: available.map(|condition| condition.last_transition_time.clone()),
             available: available.map(|condition| condition.status.clone()),
         }

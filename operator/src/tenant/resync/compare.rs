@@ -9,10 +9,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use kvfleet_api::{
-    access::TenantReport,
-    tenant::{Access, TenantState, TenantStatus},
-};
+use kvfleet_api::tenant::{Access, TenantReport, TenantState};
 use kvfleet_crds::{
     KvCluster, Tenant,
     conditions::{ConditionStatus, ConditionType, Reason, find},
@@ -20,6 +17,7 @@ use kvfleet_crds::{
 
 use crate::{
     error::Error,
+    floor,
     runtime::{
         caches::tenants::tenant_name,
         call_limiter::CallTarget,
@@ -98,11 +96,7 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
         let shard = members.shard();
         listing.shards.push(shard);
         for report in tenants {
-            listing
-                .by_name
-                .entry(&report.status.name)
-                .or_default()
-                .push(TenantCopy { shard, report });
+            listing.by_name.entry(&report.name).or_default().push(TenantCopy { shard, report });
         }
         shared.limiter.record_success(cluster_key, CallTarget::Shard(shard));
     }
@@ -113,7 +107,7 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
                 shard: members.shard(),
                 report,
             };
-            let name = report.status.name.as_str();
+            let name = report.name.as_str();
             let current = listing
                 .copies(name)
                 .iter()
@@ -152,7 +146,7 @@ impl<'a> Listing<'a> {
 /// Compares each Tenant with the listing, and marks its copies as claimed. Returns whether any Tenant was requeued.
 fn requeue_outdated(shared: &SharedState, cluster_key: &Key, cluster: &KvCluster, listing: &mut Listing<'_>) -> bool {
     let context = &shared.context;
-    let paused = cluster.spec.maintenance.paused;
+    let is_deferred = cluster.spec.maintenance.paused || floor::is_below(cluster);
     let mut stats = HashMap::new();
     let mut relocated = HashSet::new();
     let mut outdated = Vec::new();
@@ -164,7 +158,7 @@ fn requeue_outdated(shared: &SharedState, cluster_key: &Key, cluster: &KvCluster
         let is_allowed = shared.consents.is_allowed(cluster, &key.0);
         let found = listing.copies(&name).to_vec();
         for copy in &found {
-            let stored = &copy.report.status;
+            let stored = copy.report;
             if stored.config.owner == owner(tenant) && (is_own(tenant, stored) || may_inherit(tenant, stored) && is_allowed) {
                 listing.claimed.insert((copy.shard, &stored.name));
             }
@@ -174,20 +168,20 @@ fn requeue_outdated(shared: &SharedState, cluster_key: &Key, cluster: &KvCluster
         if route::recorded_shard(tenant).is_some_and(is_unlisted) {
             continue;
         }
-        let holder = copies::current(&found, |stored| is_own(tenant, &stored.status));
-        let copy = holder.filter(|holder| is_own(tenant, &holder.report.status));
-        let [own, holder] = [copy, holder].map(|copy| copy.map(|copy| &copy.report.status));
+        let holder = copies::current(&found, |stored| is_own(tenant, stored));
+        let copy = holder.filter(|holder| is_own(tenant, holder.report));
+        let [own, holder] = [copy, holder].map(|copy| copy.map(|copy| copy.report));
         stats.extend(tenant.metadata.uid.clone().zip(own.map(TenantStats::of)));
         let location = copy.map(|copy| copy.left_for().unwrap_or(copy.shard));
         let has_moved = location
             .zip(route::recorded_shard(tenant))
             .is_some_and(|(location, recorded)| location != recorded);
-        let is_outdated = match (is_allowed, paused) {
+        let is_outdated = match (is_allowed, is_deferred) {
             (true, _) if has_moved => true,
             (true, false) => needs_reconcile(tenant, own, holder) || copy.is_some_and(|own| have_grants_drifted(tenant, own.report)),
-            // During a pause, only the usage in status can be updated.
+            // During a pause and below the floor, only the usage in status can be updated.
             (true, true) => own.is_some_and(|own| has_usage_changed(tenant, own)),
-            (false, _) => !paused && own.is_some_and(|own| own.config.limits.access != Access::Suspended),
+            (false, _) => !is_deferred && own.is_some_and(|own| own.config.limits.access != Access::Suspended),
         };
         relocated.extend(has_moved.then_some(name));
         outdated.extend(is_outdated.then_some(key));
@@ -210,7 +204,7 @@ async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(Sha
 }
 
 /// `holder` is the tenant stored under the name, and `own` is the same tenant if it belongs to this Tenant.
-fn needs_reconcile(tenant: &Tenant, own: Option<&TenantStatus>, holder: Option<&TenantStatus>) -> bool {
+fn needs_reconcile(tenant: &Tenant, own: Option<&TenantReport>, holder: Option<&TenantReport>) -> bool {
     let Some(status) = &tenant.status else { return true };
     let accepted = find(&status.conditions, ConditionType::ACCEPTED);
     let rejected = accepted.filter(|accepted| accepted.status == ConditionStatus::False.as_str());
@@ -234,7 +228,7 @@ fn have_grants_drifted(tenant: &Tenant, own: &TenantReport) -> bool {
 
 /// Whether a successor has yet to take over the tokens of `stored` or revoke them. Releasing the tenant meanwhile would interrupt its
 /// clients. A successor that is rejected, fails or is being deleted does not delay the release.
-fn may_inherit(successor: &Tenant, stored: &TenantStatus) -> bool {
+fn may_inherit(successor: &Tenant, stored: &TenantReport) -> bool {
     let accepted = successor
         .status
         .as_ref()
@@ -268,7 +262,7 @@ mod tests {
     #[test]
     fn only_changed_tenants_are_reconciled() {
         let same = stored_tenant();
-        let other = TenantStatus {
+        let other = TenantReport {
             revision: 9,
             ..stored_tenant()
         };

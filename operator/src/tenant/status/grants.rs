@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_api::access::{Holder, LEVEL_ACCESS, LEVEL_CLAIMS, LEVEL_PASSWORDS, Permissions, Rule, Scope, TenantReport};
+use kvfleet_api::access::{Holder, Permissions, Rule, Scope};
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     KvCluster, Tenant,
     conditions::Reason,
     tenant::{Grant, GrantState, GrantStatus},
 };
 
-use super::outcome::{ApplyOutcome, CredentialsState, GrantSecrets, GrantsReport};
+use super::outcome::{CredentialsState, GrantSecrets, GrantsReport};
 use crate::tenant::validate::{
     grants::{ResolvedGrants, resolve_with},
     password::PasswordError,
@@ -19,26 +20,23 @@ use crate::tenant::validate::{
 type Problem = (GrantState, Reason, String);
 
 /// Compares the spec with the stored tenant and the Secrets. Expiry is left to [`mark_expired`].
-pub fn report(tenant: &Tenant, cluster: &KvCluster, stored: &TenantReport, secrets: &GrantSecrets, outcome: &ApplyOutcome) -> GrantsReport {
+pub fn report(tenant: &Tenant, cluster: &KvCluster, stored: &TenantReport, secrets: &GrantSecrets) -> GrantsReport {
     let resolved = resolve_with(tenant, &stored.access, &secrets.passwords);
     let mut report = GrantsReport::default();
-    if outcome.is_access_postponed {
-        report.problem = Some((Reason::FEATURE_LEVEL_TOO_LOW, level_too_low()));
-    }
     for spec in &tenant.spec.grants {
         let secret = secrets.states.get(&spec.name);
         let password = secrets.passwords.get(&spec.name).map(Result::as_ref);
         let problem = match password {
             Some(Err(error)) => Some(password_problem(spec, error, stored)),
-            _ => storage_problem(spec, &resolved, stored, outcome).or_else(|| holder_problem(spec, cluster, secret)),
+            _ => storage_problem(spec, &resolved, stored).or_else(|| holder_problem(spec, cluster, secret)),
         };
-        let advice = matches!(password, Some(Ok(password)) if !password.has_prefix).then(|| prefix_advice(&stored.status.name));
+        let advice = matches!(password, Some(Ok(password)) if !password.has_prefix).then(|| prefix_advice(&stored.name));
         if let Some((_, reason, message)) = &problem {
             report.problem.get_or_insert((*reason, format!("grant {}: {message}", spec.name)));
         }
         let in_force = stored.access.grants.iter().find(|grant| grant.name == spec.name);
         let (secret_name, generation) = match (secret, previous(tenant, &spec.name)) {
-            (Some((name, CredentialsState::Written)), _) => (Some(name.clone()), Some(stored.status.config.credential_generation)),
+            (Some((name, CredentialsState::Written)), _) => (Some(name.clone()), Some(stored.config.credential_generation)),
             (_, Some(old)) if in_force.is_some_and(|grant| grant.holder == Holder::Token) => (old.secret_name.clone(), old.generation),
             _ => (None, None),
         };
@@ -92,14 +90,6 @@ fn previous<'a>(tenant: &'a Tenant, name: &str) -> Option<&'a GrantStatus> {
     tenant.status.as_ref()?.grants.iter().find(|status| status.name == name)
 }
 
-fn level_too_low() -> String {
-    format!(
-        "grants and credentials.token: false need feature level {LEVEL_ACCESS}, oidc.requiredClaims level {LEVEL_CLAIMS}, and \
-         passwordFrom level {LEVEL_PASSWORDS} on every shard: upgrade the KvCluster's image and clear its maintenance.holdLevel; below \
-         level {LEVEL_ACCESS} the Tenant's own token stays valid"
-    )
-}
-
 fn prefix_advice(tenant: &str) -> String {
     format!("the password does not start with {tenant}_, so Redis clients must send the user name {tenant}, and URLs cannot use @me")
 }
@@ -121,29 +111,17 @@ fn password_problem(spec: &Grant, error: &PasswordError, stored: &TenantReport) 
 }
 
 /// Returns why the members do not store this version of the grant.
-fn storage_problem(spec: &Grant, resolved: &ResolvedGrants, stored: &TenantReport, outcome: &ApplyOutcome) -> Option<Problem> {
+fn storage_problem(spec: &Grant, resolved: &ResolvedGrants, stored: &TenantReport) -> Option<Problem> {
     let [desired, in_force] = [&resolved.access, &stored.access].map(|access| access.grants.iter().find(|grant| grant.name == spec.name));
     if let Some(error) = resolved.errors.get(&spec.name) {
         let consequence = in_force.map_or("", |_| "; the grant's previous version stays in force");
         return Some((GrantState::Invalid, Reason::INVALID_SPEC, format!("{error}{consequence}")));
     }
-    (desired != in_force).then(|| {
-        if outcome.is_access_postponed {
-            (GrantState::Pending, Reason::FEATURE_LEVEL_TOO_LOW, level_too_low())
-        } else {
-            (GrantState::Pending, Reason::APPLYING, "not yet stored in the cluster".to_owned())
-        }
-    })
+    (desired != in_force).then(|| (GrantState::Pending, Reason::APPLYING, "not yet stored in the cluster".to_owned()))
 }
 
 /// Returns why the holder of a stored grant cannot use it.
 fn holder_problem(spec: &Grant, cluster: &KvCluster, secret: Option<&(String, CredentialsState)>) -> Option<Problem> {
-    if spec.password_from.is_some() {
-        // Clients reach the members of every shard, and those of an older release do not forward a password.
-        let shards = cluster.status.iter().flat_map(|status| &status.shards);
-        let lowest = shards.filter_map(|shard| shard.supported_level.or(shard.level)).min()?;
-        return (lowest < LEVEL_PASSWORDS).then(|| (GrantState::Pending, Reason::FEATURE_LEVEL_TOO_LOW, level_too_low()));
-    }
     if let Some(oidc) = &spec.oidc {
         let message = format!(
             "oidc.issuer is {}, which is not in auth.issuers of the KvCluster: correct the name, or ask the team that runs the cluster \
@@ -155,7 +133,7 @@ fn holder_problem(spec: &Grant, cluster: &KvCluster, secret: Option<&(String, Cr
     }
     let name = spec.secret_name.as_ref()?;
     Some(match secret.map(|(_, state)| state) {
-        Some(CredentialsState::Written | CredentialsState::Overdue) => return None,
+        Some(CredentialsState::Written) => return None,
         Some(CredentialsState::NotOwned(cause)) => (GrantState::SecretNotOwned, Reason::SECRET_NOT_OWNED, cause.clone()),
         Some(CredentialsState::Failed(cause)) => (GrantState::ApplyFailed, Reason::APPLY_FAILED, cause.clone()),
         Some(CredentialsState::Pending(cause)) => (GrantState::Pending, Reason::CREDENTIALS_PENDING, cause.clone()),
@@ -190,15 +168,7 @@ pub fn next_expiry(statuses: &[GrantStatus], now: &Time) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tenant::{
-        fixtures::{cluster, stored_with_grants, tenant},
-        names::TenantNames,
-        validate::acceptance::Acceptance,
-    };
-
-    fn accepted(tenant: &Tenant) -> ApplyOutcome {
-        ApplyOutcome::new(Acceptance::Accepted, None, tenant, &TenantNames::of(tenant))
-    }
+    use crate::tenant::fixtures::{cluster, stored_with_grants, tenant};
 
     #[test]
     fn each_grant_has_its_own_state_and_the_first_problem_is_named() {
@@ -216,7 +186,7 @@ mod tests {
             secrets.states.insert(name.to_owned(), (name.to_owned(), state));
         }
         let cluster = cluster("auth: {issuers: [{name: corp, url: 'https://id.example.org', audience: kvfleet}]}");
-        let report = report(&tenant, &cluster, &stored, &secrets, &accepted(&tenant));
+        let report = report(&tenant, &cluster, &stored, &secrets);
         let states: Vec<_> = report.statuses.iter().map(|status| (status.state, status.generation)).collect();
         let expected = [
             (GrantState::Active, Some(1)),
@@ -239,7 +209,7 @@ mod tests {
                 removal_error: error.map(str::to_owned),
                 ..GrantSecrets::default()
             };
-            let report = report(&tenant, &cluster(""), &stored_with_grants(""), &secrets, &accepted(&tenant));
+            let report = report(&tenant, &cluster(""), &stored_with_grants(""), &secrets);
             let states: Vec<_> = report.statuses.iter().map(|status| (status.state, status.generation)).collect();
             assert_eq!((states, report.problem.is_some()), (expected, error.is_some()));
         }
@@ -251,7 +221,7 @@ mod tests {
             "{name: a, serviceAccount: a, admin: true, expiresAt: '1970-01-01T00:01:00Z'}, {name: b, serviceAccount: b, admin: true}";
         let tenant = tenant("name: acme", &format!("grants: [{grants}]"));
         let stored = stored_with_grants(grants);
-        let report = report(&tenant, &cluster(""), &stored, &GrantSecrets::default(), &accepted(&tenant));
+        let report = report(&tenant, &cluster(""), &stored, &GrantSecrets::default());
         assert_eq!(report.problem, None);
         for (second, state, next) in [
             (59, GrantState::Active, Some(Duration::from_secs(1))),

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use kvfleet_api::{
-    access::TenantReport,
-    tenant::{DefaultConsistency, Weight},
-};
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     Tenant,
     conditions::Reason,
@@ -25,10 +22,6 @@ pub struct ApplyOutcome {
     pub report: StatusReport,
     /// Whether a quota was just lowered below the current usage.
     pub over_quota: bool,
-    /// Whether a rotation is due that the members do not support.
-    pub is_rotation_postponed: bool,
-    /// Whether the members do not support the spec's grants or `credentials.token` yet.
-    pub is_access_postponed: bool,
     /// The error that stopped a step.
     pub failure: Option<Error>,
 }
@@ -48,10 +41,6 @@ pub struct StatusReport {
     pub token: Option<CredentialsStatus>,
     /// `None` if this reconcile could not compare the grants with the stored ones.
     pub grants: Option<GrantsReport>,
-    /// The desired weight, if the members do not support it yet.
-    pub postponed_weight: Option<Weight>,
-    /// The desired read consistency, if the members do not support it yet.
-    pub postponed_consistency: Option<DefaultConsistency>,
     /// The tenant's URL, if this reconcile has seen its cluster.
     pub endpoint: Option<String>,
     /// The hash of the TLS settings in the Secrets.
@@ -106,8 +95,6 @@ pub enum ConfigProgress {
 pub enum CredentialsState {
     /// The Secret is up to date.
     Written,
-    /// The Secret holds a valid token that is overdue for rotation.
-    Overdue,
     /// The Secret is not written yet, for this reason.
     Pending(String),
     /// A Secret of this name belongs to another owner.
@@ -128,15 +115,11 @@ impl ApplyOutcome {
                 credentials: previous_credentials(tenant, names),
                 token: None,
                 grants: None,
-                postponed_weight: None,
-                postponed_consistency: None,
                 endpoint: None,
                 tls_hash: tenant.status.as_ref().and_then(|status| status.tls_hash.clone()),
                 requeue: None,
                 next_expiry: None,
             },
-            is_rotation_postponed: false,
-            is_access_postponed: false,
             over_quota: false,
             failure: None,
         }

@@ -33,7 +33,7 @@ struct Quota {
 impl Quota {
     /// It is reached at 99%, or when a record of the average size does not fit. It is near at 90%, or from 75% if the largest allowed write
     /// does not fit.
-    fn storage(stored: &api::TenantStatus) -> Self {
+    fn storage(stored: &api::TenantReport) -> Self {
         let limits = &stored.config.limits;
         let limit = limits.quota_storage;
         // A paged collection is one key of any size, but it grows by smaller writes.
@@ -51,7 +51,7 @@ impl Quota {
     }
 
     /// It is reached at 99%, and near at 90%.
-    fn keys(stored: &api::TenantStatus) -> Self {
+    fn keys(stored: &api::TenantReport) -> Self {
         let limit = stored.config.limits.quota_keys;
         Quota {
             field: "spec.quota.keys",
@@ -103,7 +103,7 @@ pub fn reported(status: &TenantStatus) -> Option<&Condition> {
 }
 
 /// Returns the condition for the stored usage. A cache never has it, because it evicts records at its quota.
-pub fn observation(tenant: &Tenant, stored: &api::TenantStatus) -> Option<Observation> {
+pub fn observation(tenant: &Tenant, stored: &api::TenantReport) -> Option<Observation> {
     if stored.config.limits.evicts() {
         return None;
     }
@@ -164,7 +164,7 @@ mod tests {
     use crate::tenant::fixtures;
 
     /// Returns a tenant with quotas of 1000 bytes and 100 keys, whose writes have at most 50 bytes.
-    fn stored(storage: u64, keys: u64) -> api::TenantStatus {
+    fn stored(storage: u64, keys: u64) -> api::TenantReport {
         let mut stored = fixtures::stored_tenant();
         let limits = &mut stored.config.limits;
         limits.quota_storage = 1_000;
@@ -180,7 +180,7 @@ mod tests {
     }
 
     /// Writes the condition to the Tenant's status. Returns its reason, and the reason of the event.
-    fn reconcile(tenant: &mut Tenant, stored: &api::TenantStatus) -> (String, String) {
+    fn reconcile(tenant: &mut Tenant, stored: &api::TenantReport) -> (String, String) {
         let old = tenant.status.clone().unwrap_or_default();
         let observations = Vec::from_iter(observation(tenant, stored));
         let new = TenantStatus {

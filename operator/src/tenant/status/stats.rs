@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use kvfleet_api::tenant::TenantStatus;
+use kvfleet_api::tenant::TenantReport;
 
 use crate::runtime::{key::Key, locked::Locked};
 
@@ -17,7 +17,7 @@ pub struct TenantStats {
 }
 
 impl TenantStats {
-    pub fn of(stored: &TenantStatus) -> Self {
+    pub fn of(stored: &TenantReport) -> Self {
         let limits = &stored.config.limits;
         TenantStats {
             used_bytes: stored.usage.storage,

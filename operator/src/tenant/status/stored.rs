@@ -2,20 +2,18 @@
 
 use std::time::Duration;
 
-use kvfleet_api::access::TenantReport;
+use kvfleet_api::tenant::TenantReport;
 
 use super::outcome::{ApplyOutcome, ConfigProgress, StatusReport};
 use crate::{
     error::Error,
     tenant::{
         observe::fetch::TenantObservation,
-        plan::{Source, config::DesiredConfig, rotation::ValidTokens},
+        plan::Source,
         validate::{acceptance::Acceptance, rejection::TenantRejection},
     },
 };
 
-/// Retry interval for a configuration that the members cannot store yet. No watch reports their upgrade.
-pub const UPGRADE_RETRY: Duration = Duration::from_secs(15);
 /// Retry interval for a fallback that was not stored.
 const FALLBACK_RETRY: Duration = Duration::from_secs(1);
 
@@ -38,20 +36,12 @@ pub struct StoredTenant {
     pub over_quota: bool,
 }
 
-pub fn after_write(
-    observed: &TenantObservation<'_>,
-    desired: &DesiredConfig,
-    source: Source,
-    result: Result<StoreResult, Error>,
-) -> ApplyOutcome {
+pub fn after_write(observed: &TenantObservation<'_>, source: Source, result: Result<StoreResult, Error>) -> ApplyOutcome {
     match (source, result) {
-        (Source::Spec, Ok(StoreResult::Stored(stored))) => accepted(observed, desired, stored),
+        (Source::Spec, Ok(StoreResult::Stored(stored))) => accepted(observed, stored),
         (Source::Spec, Ok(StoreResult::NameTaken(rejection))) => not_stored(observed, Acceptance::Rejected(rejection), None),
         (Source::Spec, Ok(StoreResult::Unavailable(cause))) => not_stored(observed, Acceptance::Unknown(cause), None),
-        (Source::Fallback(rejection), Ok(StoreResult::Stored(stored))) => ApplyOutcome {
-            is_rotation_postponed: ValidTokens::of(&stored.report.status) != desired.tokens,
-            ..rejected(observed, rejection, Some(stored))
-        },
+        (Source::Fallback(rejection), Ok(StoreResult::Stored(stored))) => rejected(observed, rejection, Some(stored)),
         (Source::Fallback(rejection), Ok(_)) => rejected(observed, rejection, None).or_requeue(FALLBACK_RETRY),
         (Source::Revocation(_), Err(error)) if observed.consent.is_ok() => failed(observed, error),
         // The finalizer's error causes a retry, which repeats the write if it has failed.
@@ -60,8 +50,8 @@ pub fn after_write(
 }
 
 pub fn waiting(observed: &TenantObservation<'_>, acceptance: Acceptance) -> ApplyOutcome {
-    // The members of a paused cluster keep serving, so status keeps showing what they enforce.
-    let stored = if acceptance == Acceptance::Paused { own(observed) } else { None };
+    // The members keep serving, so status keeps showing what they enforce.
+    let stored = if acceptance.is_deferred() { own(observed) } else { None };
     not_stored(observed, acceptance, stored)
 }
 
@@ -87,17 +77,7 @@ pub fn rejected(observed: &TenantObservation<'_>, mut rejection: TenantRejection
     not_stored(observed, Acceptance::Rejected(rejection), None)
 }
 
-/// Members of an older release or feature level may have stored only a part of `desired`.
-fn accepted(observed: &TenantObservation<'_>, desired: &DesiredConfig, stored: StoredTenant) -> ApplyOutcome {
-    let report = &stored.report;
-    let weight = desired.validated.weight;
-    let postponed_weight = (report.weight != weight).then_some(weight);
-    let consistency = desired.validated.options.consistency;
-    let postponed_consistency = (report.options.consistency != consistency).then_some(consistency);
-    // A 0.2.0 group stores the default rate limit only once it reaches the feature level that enforces it.
-    let is_rate_limit_postponed = report.status.config.limits.rate_limit != desired.validated.limits.rate_limit;
-    // A new shard starts at the first level, also if the other shards store options.
-    let are_options_postponed = report.options != desired.validated.options;
+fn accepted(observed: &TenantObservation<'_>, stored: StoredTenant) -> ApplyOutcome {
     let progress = if stored.lagging.is_empty() {
         ConfigProgress::Enforced
     } else {
@@ -106,15 +86,10 @@ fn accepted(observed: &TenantObservation<'_>, desired: &DesiredConfig, stored: S
 
     ApplyOutcome {
         over_quota: stored.over_quota,
-        is_rotation_postponed: ValidTokens::of(&report.status) != desired.tokens,
-        is_access_postponed: report.access != desired.access,
         failure: None,
         report: StatusReport {
             shard: stored.shard,
             progress,
-            postponed_weight,
-            postponed_consistency,
-            requeue: (is_rate_limit_postponed || are_options_postponed || postponed_weight.is_some()).then_some(UPGRADE_RETRY),
             ..not_stored(observed, Acceptance::Accepted, Some(stored.report)).report
         },
     }

@@ -18,7 +18,7 @@ fn build_status(tenant: &Tenant, report: &StatusReport, now: &Time) -> TenantSta
     status(tenant, &TenantNames::of(tenant), report, now)
 }
 
-fn with_usage(storage: u64, keys: u64) -> api::TenantStatus {
+fn with_usage(storage: u64, keys: u64) -> api::TenantReport {
     let mut stored = fixtures::stored_tenant();
     let limits = &mut stored.config.limits;
     limits.quota_storage = 1_000;
@@ -32,14 +32,12 @@ fn with_usage(storage: u64, keys: u64) -> api::TenantStatus {
 fn ready_report() -> StatusReport {
     StatusReport {
         acceptance: Acceptance::Accepted,
-        stored: Some(Box::new(with_usage(127, 4).into())),
+        stored: Some(Box::new(with_usage(127, 4))),
         progress: ConfigProgress::Enforced,
         credentials: CredentialsState::Written,
         token: None,
         shard: 0,
         grants: None,
-        postponed_weight: None,
-        postponed_consistency: None,
         endpoint: None,
         tls_hash: None,
         requeue: None,
@@ -164,7 +162,7 @@ fn status_writes(seconds: u64, used: impl Fn(u64) -> (u64, u64)) -> (Vec<u64>, T
         let now = start + Duration::from_secs(second);
         let (storage, keys) = used(second);
         let report = StatusReport {
-            stored: Some(Box::new(with_usage(storage, keys).into())),
+            stored: Some(Box::new(with_usage(storage, keys))),
             ..ready_report()
         };
         let mut new = build_status(&tenant(Some(status.clone())), &report, &time("2026-01-01T00:00:00Z"));
@@ -260,20 +258,4 @@ fn only_ready_and_actionable_states_emit_events() {
     assert_eq!(reason(&ready, &applying), None);
     assert_eq!(reason(&ready, &over_ceiling).as_deref(), Some("ExceedsCeiling"));
     assert_eq!(reason(&over_ceiling, &over_ceiling), None);
-}
-
-#[test]
-fn postponed_weight_keeps_the_tenant_from_being_ready() {
-    let mut report = ready_report();
-    report.postponed_weight = api::Weight::new(5);
-    let condition = ready(&tenant(None), &report);
-    assert_eq!(
-        (condition.status, condition.reason),
-        (ConditionStatus::False, Reason::FEATURE_LEVEL_TOO_LOW)
-    );
-    assert!(
-        condition.message.starts_with("weight 5 needs feature level 6"),
-        "{}",
-        condition.message
-    );
 }

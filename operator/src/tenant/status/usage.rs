@@ -4,7 +4,7 @@ use kvfleet_api::tenant as api;
 use kvfleet_crds::{quantity::Quantity, tenant::TenantUsage};
 
 /// Returns the usage that status should show. `recorded` is the one that it shows now.
-pub fn rounded(stored: &api::TenantStatus, recorded: Option<&TenantUsage>) -> TenantUsage {
+pub fn rounded(stored: &api::TenantReport, recorded: Option<&TenantUsage>) -> TenantUsage {
     let limits = &stored.config.limits;
     let recorded_bytes = recorded.and_then(|usage| usage.storage.bytes().ok());
     let bytes = in_steps(stored.usage.storage, limits.quota_storage, recorded_bytes);

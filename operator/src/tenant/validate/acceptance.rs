@@ -11,6 +11,8 @@ pub enum Acceptance {
     Unknown(String),
     /// The cluster is paused, so nothing is written to it.
     Paused,
+    /// The cluster is below the floor, so the spec is not written to it. Holds the cause.
+    StopRequired(String),
     /// The cluster's members are stopped on purpose.
     Hibernated,
     /// The tenant is not placed until this KvRestore has ended.
@@ -19,4 +21,11 @@ pub enum Acceptance {
     Standby(String),
     /// A step failed with this error before acceptance was decided.
     Failed(String),
+}
+
+impl Acceptance {
+    /// Whether the members keep enforcing what they store, while the spec and the Secrets wait.
+    pub fn is_deferred(&self) -> bool {
+        matches!(self, Acceptance::Paused | Acceptance::StopRequired(_))
+    }
 }

@@ -2,9 +2,7 @@
 //!
 //! A default above its ceiling is clamped to the ceiling. An explicit value above its ceiling is rejected.
 
-use kvfleet_api::tenant::{
-    Access, DefaultConsistency, Eviction, LEVEL_LONG_KEYS, LEVEL_OPTIONS, RateLimit, TenantLimits, TenantOptions, Weight, bounds,
-};
+use kvfleet_api::tenant::{Access, DefaultConsistency, Eviction, RateLimit, TenantLimits, TenantOptions, Weight, bounds};
 use kvfleet_crds::{
     KvCluster, TenantSpec,
     cluster::Tenancy,
@@ -32,7 +30,7 @@ struct Field {
     ceiling: Option<Value>,
 }
 
-/// Returns the cluster's `tenancy`. If it has the Redis port, the port's higher limits become defaults once all members accept them.
+/// Returns the cluster's `tenancy`. If it has the Redis port, the port's higher limits become defaults.
 pub fn tenancy(cluster: &KvCluster) -> Tenancy {
     let mut tenancy = cluster.spec.tenancy.clone();
     if !cluster.spec.redis.enabled {
@@ -41,23 +39,10 @@ pub fn tenancy(cluster: &KvCluster) -> Tenancy {
 
     let redis = TenantLimits::default_with_redis();
     let limits = &mut tenancy.defaults.limits;
-    if has_level(cluster, LEVEL_LONG_KEYS) {
-        limits.max_key_length.get_or_insert(redis.max_key_length);
-        limits.max_batch_operations.get_or_insert(redis.max_batch_operations);
-    }
-    if has_level(cluster, LEVEL_OPTIONS) {
-        limits.max_value_size.get_or_insert_with(|| bounds::VALUE_SIZE_MAX.into());
-    }
+    limits.max_key_length.get_or_insert(redis.max_key_length);
+    limits.max_batch_operations.get_or_insert(redis.max_batch_operations);
+    limits.max_value_size.get_or_insert_with(|| bounds::VALUE_SIZE_MAX.into());
     tenancy
-}
-
-/// Whether a shard has reached the feature level, and all shards support it. A new shard starts at the first level, which must not lower
-/// the limits on the other shards.
-fn has_level(cluster: &KvCluster, level: u32) -> bool {
-    let shards = || cluster.status.iter().flat_map(|status| &status.shards);
-    let has_reached = shards().filter_map(|shard| shard.level).max() >= Some(level);
-    let is_supported = shards().filter_map(|shard| shard.supported_level.or(shard.level)).min() >= Some(level);
-    has_reached && is_supported
 }
 
 /// Returns the effective limits of a Tenant.
@@ -284,29 +269,20 @@ mod tests {
         assert_eq!(resolve(&spec(""), &tenancy("")).unwrap(), TenantLimits::default());
     }
 
-    /// `levels` has the level and the supported level of each shard.
-    fn resolve_at(own: &str, cluster: &str, levels: &[(u32, Option<u32>)]) -> TenantLimits {
-        let mut cluster = crate::tenant::fixtures::cluster(cluster);
-        let shard = |(level, supported)| serde_json::json!({"index": 0, "level": level, "supportedLevel": supported});
-        cluster.status.get_or_insert_default().shards = serde_json::from_value(levels.iter().copied().map(shard).collect()).unwrap();
-        resolve(&spec(own), &super::tenancy(&cluster)).unwrap()
+    fn resolve_in(own: &str, cluster: &str) -> TenantLimits {
+        resolve(&spec(own), &super::tenancy(&crate::tenant::fixtures::cluster(cluster))).unwrap()
     }
 
     #[test]
     fn redis_port_raises_the_value_size_unless_something_limits_it() {
-        let mebibytes = |own: &str, tenancy: &str, levels: &[(u32, Option<u32>)]| {
-            resolve_at(own, &format!("redis: {{enabled: true}}, tenancy: {{{tenancy}}}"), levels).max_value_size >> 20
-        };
-        let upgraded = &[(10, None)];
-        assert_eq!(resolve_at("", "", upgraded).max_value_size, 1 << 20);
-        assert_eq!(mebibytes("", "", upgraded), 8);
-        assert_eq!(mebibytes("", "", &[(10, None), (1, Some(10))]), 8);
-        assert_eq!(mebibytes("", "", &[(10, None), (9, None)]), 1);
-        assert_eq!(mebibytes("", "", &[(9, Some(10))]), 1);
-        assert_eq!(mebibytes("limits: {maxValueSize: 2Mi}", "", upgraded), 2);
-        assert_eq!(mebibytes("", "defaults: {limits: {maxValueSize: 3Mi}}", upgraded), 3);
-        assert_eq!(mebibytes("", "ceilings: {limits: {maxValueSize: 4Mi}}", upgraded), 4);
-        assert_eq!(mebibytes("", "ceilings: {limits: {maxValueSize: 8Mi}}", upgraded), 8);
+        let mebibytes =
+            |own: &str, tenancy: &str| resolve_in(own, &format!("redis: {{enabled: true}}, tenancy: {{{tenancy}}}")).max_value_size >> 20;
+        assert_eq!(resolve_in("", "").max_value_size, 1 << 20);
+        assert_eq!(mebibytes("", ""), 8);
+        assert_eq!(mebibytes("limits: {maxValueSize: 2Mi}", ""), 2);
+        assert_eq!(mebibytes("", "defaults: {limits: {maxValueSize: 3Mi}}"), 3);
+        assert_eq!(mebibytes("", "ceilings: {limits: {maxValueSize: 4Mi}}"), 4);
+        assert_eq!(mebibytes("", "ceilings: {limits: {maxValueSize: 8Mi}}"), 8);
     }
 
     #[test]
@@ -319,7 +295,7 @@ mod tests {
             ("limits: {maxValueSize: 8Mi}", "", false),
         ] {
             let cluster = format!("redis: {{enabled: true}}, tenancy: {{{tenancy}}}");
-            let limits = resolve_at(own, &cluster, &[(10, None)]);
+            let limits = resolve_in(own, &cluster);
             let options = options(&spec(own), &crate::tenant::fixtures::cluster(&cluster), &limits);
             assert_eq!(options.raised_value_size, is_raised, "{own} {tenancy}");
         }
@@ -338,26 +314,24 @@ mod tests {
                 false,
             ),
         ] {
-            let limits = resolve_at(own, cluster, &[(10, None)]);
+            let limits = resolve_in(own, cluster);
             let options = options(&spec(own), &crate::tenant::fixtures::cluster(cluster), &limits);
             assert_eq!((options.consistency, options.raised_value_size), (consistency, is_raised), "{own}");
         }
     }
 
     #[test]
-    fn redis_port_raises_the_unset_limits_once_all_members_accept_them() {
-        let limits = |own: &str, cluster: &str, levels: &[(u32, Option<u32>)]| {
-            let limits = resolve_at(own, cluster, levels);
+    fn redis_port_raises_the_unset_limits() {
+        let limits = |own: &str, cluster: &str| {
+            let limits = resolve_in(own, cluster);
             (limits.max_key_length, limits.max_batch_operations, limits.max_batch_size >> 20)
         };
         let redis = "redis: {enabled: true}";
-        assert_eq!(limits("", "", &[(8, None)]), (512, 1_000, 4));
-        assert_eq!(limits("", redis, &[(8, None), (7, None)]), (512, 1_000, 4));
-        assert_eq!(limits("", redis, &[(7, Some(8))]), (512, 1_000, 4));
-        assert_eq!(limits("", redis, &[(8, None), (1, Some(8))]), (8_192, 10_000, 4));
+        assert_eq!(limits("", ""), (512, 1_000, 4));
+        assert_eq!(limits("", redis), (8_192, 10_000, 4));
         let tenancy = "tenancy: {defaults: {limits: {maxBatchSize: 2Mi}}, ceilings: {limits: {maxKeyLength: 600}}}";
         assert_eq!(
-            limits("limits: {maxBatchOperations: 1000}", &format!("{redis}, {tenancy}"), &[(8, None)]),
+            limits("limits: {maxBatchOperations: 1000}", &format!("{redis}, {tenancy}")),
             (600, 1_000, 2)
         );
     }

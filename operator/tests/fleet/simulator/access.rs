@@ -12,14 +12,9 @@ use super::{
 };
 use crate::objects::{JsonExt, SECRET};
 
-/// Whether the member's release reads the access files.
-pub fn is_supported(process: &SimProcess) -> bool {
-    !["0.1.0", "0.2.0"].iter().any(|old| process.version.starts_with(old))
-}
-
 pub fn mode(process: &SimProcess) -> TlsMode {
     let settings = serde_json::from_str::<AccessSettings>(&file(&process.certificates, "access.json"));
-    settings.ok().filter(|_| is_supported(process)).unwrap_or_default().tls
+    settings.unwrap_or_default().tls
 }
 
 /// Returns the response of `GET /admin/access`.

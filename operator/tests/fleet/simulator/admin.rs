@@ -2,12 +2,7 @@
 
 use hyper::http::request::Parts;
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::{
-    Code, Problem,
-    access::{LEVEL_CLAIMS, TenantAccess},
-    admin::LEVEL_SHARDS,
-    backup::{LEVEL_BACKUP, LEVEL_RESTORE_NOTES, LEVEL_STANDBY},
-};
+use kvfleet_api::{Code, Problem, access::TenantAccess};
 use kvfleet_identity::fingerprint;
 use serde_json::{Value, json};
 
@@ -15,7 +10,7 @@ use super::{
     access,
     certificates::file,
     group::{SimGroup, SimMember},
-    release_0_1,
+    levels,
     state::{SimProcess, SimState},
 };
 use crate::objects::JsonExt;
@@ -29,15 +24,10 @@ fn reject(code: Code, detail: &str) -> AdminResult {
 pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &Value) -> AdminResult {
     let path: Vec<&str> = head.uri.path().split('/').skip(2).collect();
     let route = (head.method.as_str(), path.as_slice());
-    if release_0_1::runs_in(process)
-        && let Some(field) = release_0_1::unknown_field(route, body)
-    {
-        return reject(Code::InvalidBody, &format!("unknown field `{field}`"));
-    }
+    levels::check_request(state, process, route);
     match route {
-        ("GET", ["members"]) if release_0_1::runs_in(process) => return Ok(release_0_1::report(&report(state, process))),
         ("GET", ["members"]) => return Ok(report(state, process)),
-        ("GET", ["access"]) if access::is_supported(process) => return Ok(access::report(process)),
+        ("GET", ["access"]) => return Ok(access::report(process)),
         ("GET", ["access", ..]) => return reject(Code::RouteNotFound, "no such route"),
         ("POST", ["membership", "initialize"]) => return initialize(state, process, body),
         ("POST", ["membership", "rebuild"]) => return rebuild(state, process, body),
@@ -62,13 +52,11 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
             let result = group.moves.step(&mut group.tenants, body);
             result.map_or_else(|| reject(Code::Conflict, "the move is in another phase"), Ok)
         }
-        ("POST", ["transfers", "note"]) if process.version.starts_with("0.6.") => {
+        ("POST", ["transfers", "note"]) => {
             let note = (body.text("/id").to_owned(), body.text("/name").to_owned());
             group.revision += 1;
             Ok(group.notes.entry(note).or_insert_with(|| body["text"].clone()).clone())
         }
-        // The operator also asks an older member while a restored KvCluster has no level in its status.
-        ("POST", ["transfers", "note"]) => reject(Code::RouteNotFound, "no such route"),
         ("GET", ["settings"]) => Ok(group.settings.clone()),
         ("PUT", ["settings"]) => {
             if body.number("/generation") < group.settings.number("/settings/generation") {
@@ -86,18 +74,6 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
             .map_or_else(|| reject(Code::RouteNotFound, "no such tenant"), Ok),
         ("PUT" | "DELETE", ["tenants", name]) if group.tenants.get(*name).is_some_and(is_frozen_or_gone) => {
             reject(Code::Overloaded, "the tenant is moving")
-        }
-        ("PUT", ["tenants", _]) if state.rejects_token_overlap && body.get("previousCredentialIssuedAt").is_some() => {
-            reject(Code::InvalidBody, "unknown field `previousCredentialIssuedAt`")
-        }
-        ("PUT", ["tenants", _]) if state.rejects_grants && body.get("access").is_some() => {
-            reject(Code::NotYetSupported, "grants need feature level 5")
-        }
-        ("PUT", ["tenants", _]) if state.rejects_weights && body.get("weight").is_some() => {
-            reject(Code::NotYetSupported, "a weight needs feature level 6")
-        }
-        ("PUT", ["tenants", _]) if state.rejects_options && body.get("options").is_some() => {
-            reject(Code::NotYetSupported, "tenant options need feature level 10")
         }
         ("PUT", ["tenants", name]) => {
             let is_new = !group.tenants.contains_key(*name);
@@ -119,26 +95,11 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
 
 fn report(state: &SimState, process: &SimProcess) -> Value {
     let own_id = state.id_of(process);
-    let highest = |process: &SimProcess| {
-        if process.version.starts_with("0.6.") {
-            LEVEL_RESTORE_NOTES
-        } else if process.version.starts_with("0.5.") {
-            LEVEL_STANDBY
-        } else if process.version.starts_with("0.4.") {
-            LEVEL_CLAIMS
-        } else if access::is_supported(process) {
-            LEVEL_BACKUP
-        } else {
-            LEVEL_SHARDS
-        }
-    };
-    let peers = state.processes.values().filter(|other| other.shard == process.shard);
-    let level = peers.map(highest).min();
     let [bundle, certificate] = ["ca.crt", "tls.crt"].map(|key| fingerprint(file(&process.certificates, key).as_bytes()));
     let mut report = json!({
         "clusterId": process.cluster_id, "shard": process.shard, "id": own_id.to_string(), "name": process.name, "version": process.version,
         "format": 1, "state": "Blank", "ready": state.is_serving(process), "term": 0, "appliedRevision": 0, "members": [],
-        "supportedLevels": { "lowest": 1, "highest": highest(process) }, "storageUsed": 1 << 20, "tenants": 0,
+        "supportedLevels": { "lowest": 1, "highest": levels::highest(state, process) }, "storageUsed": 1 << 20, "tenants": 0,
         "trust": { "bundle": bundle, "certificate": certificate }, "disk": { "size": 1 << 30, "room": 900 << 20 },
     });
     let mut shrunk = state.shrunk_pods.iter().filter_map(|uid| state.processes.get(uid));
@@ -168,7 +129,7 @@ fn report(state: &SimState, process: &SimProcess) -> Value {
         Some(json!({ "kind": "Replace", "id": id.to_string(), "replaces": old.to_string(), "sinceMs": 0, "stage": "CatchingUp" }))
     });
     let mut group_fields = json!({
-        "state": "Member", "role": role(own_id), "term": group.term, "lastLogTerm": group.term, "level": level, "change": change,
+        "state": "Member", "role": role(own_id), "term": group.term, "lastLogTerm": group.term, "level": group.level, "change": change,
         "leader": group.leader.and_then(|id| group.members.get_key_value(&id)).map(member_status),
         "lastLogIndex": group.revision, "appliedIndex": group.revision, "appliedRevision": group.revision,
         "members": group.members.iter().map(member_status).collect::<Value>(),

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kvfleet_api::admin::Settings;
+use kvfleet_api::admin::{LEVEL_FLOOR, Settings};
 use serde_json::{Value, json};
 
 use super::moves::SimMoves;
@@ -34,6 +34,7 @@ pub struct SimGroup {
     pub leader: Option<u64>,
     pub term: u64,
     pub revision: u64,
+    pub level: u32,
     /// The settings in the format of the admin API.
     pub settings: Value,
     pub tenants: BTreeMap<String, Value>,
@@ -50,6 +51,7 @@ impl SimGroup {
             leader: None,
             term: 0,
             revision: 0,
+            level: LEVEL_FLOOR,
             settings: json!({ "revision": 0, "settings": Settings::default() }),
             tenants: BTreeMap::new(),
             moves: SimMoves::default(),

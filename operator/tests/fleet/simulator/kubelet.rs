@@ -1,7 +1,7 @@
 //! Simulated scheduler and kubelet for one pod. The pod starts once all its volume sources exist.
 //!
-//! The image tag `missing` cannot be pulled, the tag `crashing` exits at every start, and no Node has the label `nowhere`. A tag that
-//! starts with `0.1.0` or `0.2.0` behaves like that release. An init container runs while its pod has the annotation `filling`.
+//! The image tag `missing` cannot be pulled, the tag `crashing` exits at every start, and no Node has the label `nowhere`. An init
+//! container runs while its pod has the annotation `filling`.
 //! Pods that select the label `packed` all run on one Node.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};

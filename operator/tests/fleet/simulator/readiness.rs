@@ -69,7 +69,7 @@ pub fn check_tenant_applied(state: &SimState, tenant: &Value) -> Result<()> {
         (spec["credentials"]["token"] == false) == (stored["access"]["ownToken"] == false),
         "credentials.token is not applied"
     );
-    // Members of 0.1.0 do not support eviction, and do not store this limit.
+    // The default is omitted on the wire.
     let mut limits = stored["config"]["limits"].clone();
     if limits["eviction"].is_null() {
         limits["eviction"] = "Reject".into();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::{group::SimGroup, release_0_1};
+use super::{group::SimGroup, levels};
 use crate::objects::{CLUSTER, JsonExt, ObjectKind, POD, PVC, SECRET};
 
 /// The name of every KvCluster.
@@ -53,16 +53,8 @@ pub struct SimState {
     pub lost_readiness: HashSet<String>,
     /// The number of reads of a single tenant so far.
     pub tenant_reads: u64,
-    /// Whether the members act like a release that predates overlapping credentials.
-    pub rejects_token_overlap: bool,
-    /// Whether the members act like a group below the feature level for grants.
-    pub rejects_grants: bool,
-    /// Whether the members act like a group below the feature level for weights.
-    pub rejects_weights: bool,
-    /// Whether the members act like a group below the feature level for tenant options.
-    pub rejects_options: bool,
-    /// Volumes that a release after 0.1.0 has opened.
-    pub migrated: HashSet<String>,
+    /// The versions whose members serve below the floor, each with its highest level.
+    pub old_versions: HashMap<String, u32>,
     /// UIDs of all objects that have existed.
     pub observed: HashSet<String>,
     /// Whether a restore of the namespace is in progress. No wait ends meanwhile.
@@ -119,7 +111,7 @@ impl SimState {
 
     pub fn start(&mut self, pod: &str, process: SimProcess) {
         self.volumes.entry(process.volume.clone()).or_insert_with(|| fastrand::u64(1..));
-        release_0_1::check_start(self, &process);
+        levels::check_start(self, &process);
         self.processes.insert(pod.to_owned(), process);
         self.starts += 1;
         self.advance();
@@ -133,6 +125,7 @@ impl SimState {
                 *id = fastrand::u64(1..);
             }
         }
+        levels::raise(self);
     }
 
     /// Handles an object that was deleted or marked for deletion.

@@ -249,9 +249,7 @@ fn source_keeps_its_rows_until_every_backup_has_the_tenant() {
     for (report, reason, step) in [
         (covered, None, finish),
         (r#"{"lagMs": 0, "backedUpMoves": {"acme": [1], "other": [0]}}"#, None, None),
-        (r#"{"lagMs": 0}"#, None, finish),
-        (r#"{"lagMs": 0, "tenantsWithoutPoint": 1}"#, None, None),
-        (r#"{"lagMs": 60000}"#, None, None),
+        (r#"{"lagMs": 0}"#, None, None),
         (
             r#"{"problem": {"reason": "AccessDenied", "message": ""}}"#,
             Some(BACKUP_PENDING),

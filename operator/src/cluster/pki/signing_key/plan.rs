@@ -20,8 +20,6 @@ const MAX_NAMES: usize = 7;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LoadedKeys {
     Ids(Vec<String>),
-    /// The member's version is too old to report them.
-    Unreported,
     NoResponse,
 }
 
@@ -70,7 +68,9 @@ pub enum Action {
 
 pub fn next(input: &RotationInput) -> Action {
     match next_unless_paused(input) {
-        Action::Write(_) | Action::Wait(_) if input.is_paused => Action::Wait("waiting for the end of maintenance.paused".to_owned()),
+        Action::Write(_) | Action::Wait(_) if input.is_paused => {
+            Action::Wait("waiting for the end of maintenance.paused, or of StopRequired".to_owned())
+        }
         action => action,
     }
 }
@@ -125,7 +125,7 @@ impl RotationInput {
         let published: BTreeSet<&str> = self.keyring.published_ids().collect();
         self.pods.iter().filter(move |(_, loaded)| match loaded {
             LoadedKeys::Ids(ids) => ids.iter().map(String::as_str).collect::<BTreeSet<_>>() != published,
-            LoadedKeys::Unreported | LoadedKeys::NoResponse => true,
+            LoadedKeys::NoResponse => true,
         })
     }
 }
@@ -134,7 +134,6 @@ fn describe_pod(pod: &str, loaded: &LoadedKeys) -> String {
     match loaded {
         LoadedKeys::Ids(_) => pod.to_owned(),
         LoadedKeys::NoResponse => format!("{pod} (does not respond)"),
-        LoadedKeys::Unreported => format!("{pod} (too old to report its keys: set a newer spec.image)"),
     }
 }
 
@@ -218,11 +217,7 @@ mod tests {
         let stale = input.pods[1].1.clone();
         step(&mut input, Change::Publish);
         load_everywhere(&mut input);
-        for (loaded, text) in [
-            (stale, "waiting for s1-0"),
-            (LoadedKeys::NoResponse, "s1-0 (does not respond)"),
-            (LoadedKeys::Unreported, "set a newer spec.image"),
-        ] {
+        for (loaded, text) in [(stale, "waiting for s1-0"), (LoadedKeys::NoResponse, "s1-0 (does not respond)")] {
             input.pods[1].1 = loaded;
             assert_waits_for(&input, text);
             assert_eq!(input.keyring.key_id(), old);

@@ -70,14 +70,13 @@ impl SecretManager<'_> {
         let overlap = spec.auth.key_overlap.as_ref().and_then(|overlap| overlap.get().ok());
         let loaded = |access: &LoadedAccess| match access {
             LoadedAccess::Files(report) => LoadedKeys::Ids(report.signing_keys.clone()),
-            LoadedAccess::Unsupported => LoadedKeys::Unreported,
             LoadedAccess::Unknown => LoadedKeys::NoResponse,
         };
         let mut input = RotationInput {
             keyring,
             requested: requested(observed),
             overlap: overlap.unwrap_or(DEFAULT_OVERLAP),
-            is_paused: spec.maintenance.paused,
+            is_paused: observed.defers_changes(),
             pods: mounted_pods(observed).map(|(pod, access)| (pod.clone(), loaded(access))).collect(),
             tenants: PendingTenants::default(),
             now: observed.now.as_second(),

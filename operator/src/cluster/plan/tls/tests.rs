@@ -214,17 +214,12 @@ fn cluster_without_tenants_waits_for_no_client() {
 
 #[test]
 fn tls_is_not_advertised_while_a_member_may_lack_it() {
-    for (loaded, expected) in [
-        (LoadedAccess::Unknown, "waiting for p1 (does not respond)"),
-        (LoadedAccess::Unsupported, "waiting for p1 (too old for TLS)"),
-    ] {
-        let mut world = World::new(Optional, private());
-        world.input.status = None;
-        world.input.pods[1].1 = loaded;
-        world.reconcile();
-        assert_eq!((world.status().mode, world.status().ca_bundle), (Off, None));
-        assert!(world.status().step.unwrap().ends_with(expected));
-    }
+    let mut world = World::new(Optional, private());
+    world.input.status = None;
+    world.input.pods[1].1 = LoadedAccess::Unknown;
+    world.reconcile();
+    assert_eq!((world.status().mode, world.status().ca_bundle), (Off, None));
+    assert!(world.status().step.unwrap().ends_with("waiting for p1 (does not respond)"));
 }
 
 #[test]

@@ -193,9 +193,9 @@ fn rollout_stops_if_pod_is_not_created() {
 #[test]
 fn image_that_cannot_read_the_data_restarts_no_member() {
     for (versions, expected, tag) in [
-        ((1, 1), "Ready", OLD),
-        ((2, 1), "has feature level 2", "2"),
-        ((1, 2), "has format 2", "2"),
+        ((LEVEL_FLOOR, 1), "Ready", OLD),
+        ((LEVEL_FLOOR + 1, 1), "has feature level 11", "2"),
+        ((LEVEL_FLOOR, 2), "has format 2", "2"),
     ] {
         let mut sim = Simulator::running(3);
         sim.set_tag("2");

@@ -37,11 +37,12 @@ fn missing_rate_limit_defaults_to_highest() {
     assert_eq!(get(&admin, "usage")["limits"]["rateLimit"], highest_rate());
 }
 
-/// Adds an unknown field to every object.
+/// Adds an unknown field to every object. `grantRevisions` is a map by name, and has no fields.
 fn extend(value: &mut Value) {
     match value {
         Value::Object(object) => {
-            object.values_mut().for_each(extend);
+            let fields = object.iter_mut().filter(|(name, _)| *name != "grantRevisions");
+            fields.for_each(|(_, value)| extend(value));
             object.insert("addedLater".to_owned(), json!({"list": [1, null]}));
         }
         Value::Array(array) => array.iter_mut().for_each(extend),

@@ -24,6 +24,7 @@ mod pacing;
 mod reclaim;
 mod recovery;
 mod row_cache;
+mod sealing;
 mod store;
 mod tree_usage;
 mod write_back;

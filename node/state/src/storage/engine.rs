@@ -10,7 +10,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use fjall::{AbstractTree as _, Database, OwnedWriteBatch, PersistMode, Snapshot};
+use fjall::{AbstractTree as _, Database, PersistMode, Snapshot};
 
 use super::{
     error::StoreError,
@@ -20,6 +20,7 @@ use super::{
     pacing::CompactionPacer,
     recovery::{self, MarkWriter, OnInconsistency},
     row_cache::RowCache,
+    sealing::{Batch, Sealer},
     tree_usage::TreeUsage,
 };
 use crate::{
@@ -47,6 +48,8 @@ pub(super) type BatchSnapshot = Arc<ArcSwap<Snapshot>>;
 pub(crate) struct Engine {
     /// Locked while a batch is committed.
     latest: Locked<BatchSnapshot>,
+    /// Locked after `latest`, while a batch is committed or a memtable is sealed.
+    pub(super) sealer: Locked<Sealer>,
     pub(super) database: Database,
     pub(super) keyspaces: Arc<OpenKeyspaces>,
     marks: Arc<MarkWriter>,
@@ -81,7 +84,8 @@ impl Engine {
         let database = Database::builder(directory)
             .with_compaction_filter_factories(Arc::new(pacer.assigner()))
             .cache_size(MemoryBudget::current().block_cache)
-            .max_journaling_size(JOURNAL_BYTES)
+            // At this limit, fjall would seal memtables without a sync. `write` enforces it instead.
+            .max_journaling_size(u64::MAX)
             .worker_threads(WORKER_THREADS)
             .max_cached_files(Some(FdBudget::current().store))
             .open()
@@ -90,6 +94,7 @@ impl Engine {
         pacer.attach(&keyspaces, marks.flush_marker(&keyspaces));
         Ok(Engine {
             latest: Locked::new(Arc::new(ArcSwap::from_pointee(database.snapshot()))),
+            sealer: Locked::new(Sealer::default()),
             database,
             keyspaces,
             marks,
@@ -105,8 +110,12 @@ impl Engine {
         Arc::clone(&self.latest.lock())
     }
 
+    pub(super) fn batch(&self) -> Batch<'_> {
+        Batch::new(&self.database, &self.keyspaces)
+    }
+
     /// Commits `batch` and returns the snapshot after it.
-    pub(super) fn commit(&self, batch: OwnedWriteBatch) -> fjall::Result<BatchSnapshot> {
+    pub(super) fn commit(&self, batch: Batch<'_>) -> fjall::Result<BatchSnapshot> {
         let mut latest = self.latest.lock();
         if batch.is_empty() {
             return Ok(Arc::clone(&latest));
@@ -117,15 +126,25 @@ impl Engine {
     }
 
     /// The caller must hold the lock of `latest`.
-    fn write(&self, batch: OwnedWriteBatch) -> fjall::Result<()> {
-        self.marks.commit(batch, &self.database, &self.keyspaces)
+    fn write(&self, batch: Batch<'_>) -> fjall::Result<()> {
+        let mut sealer = self.sealer.lock();
+        let commit = |rows| self.marks.commit(rows, &self.database, &self.keyspaces);
+        let has_started_journal = sealer.commit(&self.database, batch, commit)?;
+
+        // fjall deletes a full journal once all its rows are in tables.
+        if has_started_journal && self.database.journal_count() as u64 > JOURNAL_BYTES / JOURNAL_FILE_BYTES {
+            for keyspace in Keyspace::ALL {
+                sealer.seal(&self.database, self.keyspaces.get(keyspace))?;
+            }
+        }
+        Ok(())
     }
 
     /// Writes a no-op tombstone into the memtables of `keyspaces`, and advances the readers of the last batch past it.
     pub(super) fn touch(&self, keyspaces: &[Keyspace]) -> fjall::Result<()> {
-        let mut batch = self.database.batch();
+        let mut batch = self.batch();
         for keyspace in keyspaces {
-            batch.remove(self.keyspaces.get(*keyspace), UNUSED_KEY);
+            batch.remove(*keyspace, UNUSED_KEY);
         }
         let latest = self.latest.lock();
         self.write(batch)?;
@@ -143,8 +162,8 @@ impl Engine {
         let Some(value) = tree.get(key)? else { return Ok(0) };
         let length = value.len() as u64;
         self.deleted_bytes.get(keyspace).fetch_add(length, Ordering::Relaxed);
-        let mut batch = self.database.batch();
-        batch.insert(tree, key, value);
+        let mut batch = self.batch();
+        batch.insert(keyspace, key, value);
         self.write(batch).map(|()| length)
     }
 
@@ -165,7 +184,7 @@ impl Engine {
     pub(super) fn flush(&self, keyspace: Keyspace) -> fjall::Result<()> {
         // Fails if the database is poisoned. Its workers may then have exited, and the call below would block on their queue.
         self.database.persist(PersistMode::Buffer)?;
-        self.keyspaces.get(keyspace).rotate_memtable().map(drop)
+        self.sealer.lock().seal(&self.database, self.keyspaces.get(keyspace))
     }
 
     /// Whether `keyspace` has ever had a table.

@@ -14,8 +14,7 @@ use super::{
     options::options,
 };
 
-/// Limit of all journals together. Above it, the memtables that keep a journal alive are flushed. This bounds crash recovery to about a
-/// second.
+/// Limit of all journals together. Above it, all memtables are flushed. This bounds crash recovery to about a second.
 pub(super) const JOURNAL_BYTES: u64 = 128 << 20;
 
 /// Statistics of a keyspace's active memtable.

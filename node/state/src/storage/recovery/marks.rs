@@ -136,12 +136,13 @@ impl MarkWriter {
         }
     }
 
-    /// Commits a batch, and marks the journal if the batch is its first.
-    pub(crate) fn commit(&self, batch: OwnedWriteBatch, database: &Database, keyspaces: &OpenKeyspaces) -> fjall::Result<()> {
+    /// Commits a batch, and marks the journal if the batch is its first. Returns whether it has marked one.
+    pub(crate) fn commit(&self, batch: OwnedWriteBatch, database: &Database, keyspaces: &OpenKeyspaces) -> fjall::Result<bool> {
         if batch.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         let mut position = self.position.lock();
+        let unmarked_journal = position.next_journal;
         let before = Keyspace::ALL.map(|keyspace| observe(keyspaces.get(keyspace)));
         // fjall does not report the number of a batch, and a flush or a compaction may take this one first.
         let lowest_seqno = database.seqno();
@@ -170,7 +171,7 @@ impl MarkWriter {
             marks.journals.push(mark);
             self.save(&marks);
         }
-        Ok(())
+        Ok(position.next_journal > unmarked_journal)
     }
 
     /// Returns a function that records the newest batch in the tables of a keyspace. Call it before a compaction that drops deletions

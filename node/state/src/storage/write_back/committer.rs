@@ -154,22 +154,20 @@ impl Committer {
 
     fn write(&self, layer: &Layer) -> Result<BatchSnapshot, StoreError> {
         let engine = &self.engine;
-        // `Buffer` writes the batch to the operating system, so it survives a process crash without an fsync.
-        let mut batch = engine.database.batch().durability(Some(PersistMode::Buffer));
+        let mut batch = engine.batch();
         let mut written = 0;
         let mut deleted = PerKeyspace::<usize>::default();
         for keyspace in Keyspace::ALL {
-            let tree = engine.keyspaces.get(keyspace);
             layer.for_each(keyspace, |key, version| match version {
                 Version::Put(value) => {
                     written += key.len() + value.len();
-                    batch.insert(tree, key.clone(), value.clone());
+                    batch.insert(keyspace, key.clone(), value.clone());
                 }
                 Version::Delete(old_len) => {
                     written += key.len();
                     // A compaction will free the row and its tombstone.
                     *deleted.get_mut(keyspace) += 2 * key.len() + old_len.unwrap_or_else(|| self.stored_len(keyspace, key));
-                    batch.remove(tree, key.clone());
+                    batch.remove(keyspace, key.clone());
                 }
             });
         }

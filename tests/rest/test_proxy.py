@@ -23,7 +23,7 @@ class Proxied:
     """One member, by three addresses."""
 
     direct: Member
-    #: nginx with its defaults and `gzip on`.
+    #: nginx with its defaults, `gzip on`, and HTTP/1.1 for exports.
     default: Member
     #: nginx that compresses every response and normalizes paths.
     rewriting: Member
@@ -70,7 +70,7 @@ def test_scenario(proxied, scenario):
 
 def test_every_example_of_the_manual_works(tmp_path):
     with members.alone(tmp_path, "--dev") as member, nginx(member) as proxied:
-        test_guide.test_every_line_works_as_printed(test_guide.run(proxied.default, tmp_path))
+        test_guide.test_every_line_works_as_printed(test_guide.run(proxied.default, tmp_path, ROOT / "docs/api"))
 
 
 def test_a_conditional_write_does_not_bring_a_deleted_record_back(client, http):

@@ -2,8 +2,8 @@
 
 use std::{
     fs::File,
-    io::{self, BufReader, Read, Seek, SeekFrom, Write},
-    net::TcpStream,
+    io::{self, Read, Seek, SeekFrom, Write},
+    net::{SocketAddr, TcpStream},
     path::Path,
     sync::atomic::{AtomicBool, Ordering},
     thread,
@@ -17,7 +17,7 @@ use super::NeighbourOptions;
 use crate::{
     cluster::Cluster,
     kvfleet::{OTHER, token},
-    workload,
+    load, workload,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -32,7 +32,7 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
     let other = token(cluster, OTHER)?;
     let address = cluster.address;
     let connect = || TcpStream::connect(address).context("cannot connect to the leader");
-    timed("export", options, &cluster.members, || export(connect()?, &acme, &file))?;
+    timed("export", options, &cluster.members, || export(address, &acme, &file))?;
     cluster.wait_idle()?;
     timed("import", options, &cluster.members, || {
         import(connect()?, &other, &file, options.records)
@@ -75,23 +75,21 @@ fn timed(label: &str, options: &NeighbourOptions, members: &[Process], work: imp
     Ok(())
 }
 
-/// Uses HTTP/1.0, so that the body is not chunked and ends with the connection.
-fn export(mut stream: TcpStream, token: &str, file: &Path) -> Result<u64> {
-    write!(
-        stream,
-        "GET /api/v1/tenants/acme/export HTTP/1.0\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n"
-    )?;
-    let mut response = BufReader::with_capacity(1 << 20, stream);
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") {
-        let mut byte = [0];
-        response.read_exact(&mut byte).context("the response head is incomplete")?;
-        head.extend_from_slice(&byte);
-    }
-    let head = String::from_utf8_lossy(&head);
-    ensure!(head.split(' ').nth(1) == Some("200"), "{head}");
+fn export(address: SocketAddr, token: &str, file: &Path) -> Result<u64> {
+    // reqwest needs a provider even without TLS.
+    let _ = kvfleet_identity::crypto_provider().install_default();
+    let client = reqwest::Client::builder().no_proxy().build()?;
+    let request = client.get(format!("http://{address}/api/v1/tenants/acme/export"));
     let mut lines = File::options().create(true).truncate(true).read(true).write(true).open(file)?;
-    let bytes = io::copy(&mut response, &mut lines)?;
+    load::runtime()?.block_on(async {
+        let mut response = request.bearer_auth(token).send().await?.error_for_status()?;
+        while let Some(chunk) = response.chunk().await? {
+            lines.write_all(&chunk)?;
+        }
+        anyhow::Ok(())
+    })?;
+
+    let bytes = lines.stream_position()?;
     let mut last = String::new();
     lines.seek(SeekFrom::End(-i64::try_from(bytes.min(200))?))?;
     lines.read_to_string(&mut last)?;

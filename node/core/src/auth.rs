@@ -42,6 +42,7 @@ use crate::{locked::Locked, state::accounts::TokenHash};
 
 pub use credential::{AuthError, CachedRow, ClaimedTenant, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds};
 pub use files::KeysError;
+pub(crate) use files::check_settings_not_lost;
 pub use issued::{SignedPair, TokenSigner, TokenTemplate, hash_token, random_u128, random_uuid};
 pub use last_token::LastToken;
 pub(crate) use password::is_supported_hash;

@@ -42,6 +42,9 @@ fn certs_are_generated_once_with_private_key_files() {
         let found = found.permissions().mode() & 0o777;
         assert_eq!(found & 0o077 & !mode, 0, "{name} has mode {found:o}");
     }
+    let settings: serde_json::Value = serde_json::from_slice(&fs::read(out.join("access.json")).unwrap()).unwrap();
+    assert_eq!(settings["tls"], "Optional");
+
     let before = std::fs::read(out.join("ca.crt")).expect("made");
     let repeated = certs(&out, &["--cluster-id", id]);
     assert_eq!(repeated.status.code(), Some(1));

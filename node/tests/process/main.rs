@@ -18,6 +18,7 @@ mod grants_file;
 mod harness;
 mod http;
 mod levels;
+mod lost_settings;
 mod member;
 mod membership;
 mod memory_limit;

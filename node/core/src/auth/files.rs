@@ -96,6 +96,7 @@ pub(super) struct Files {
 impl Files {
     /// Loads the JWK set at `jwks`, and the optional files in `directory`.
     pub(super) fn open(jwks: &Path, directory: &Path) -> Result<Self, KeysError> {
+        check_settings_not_lost(directory)?;
         Ok(Files {
             cluster_keys: Watched::open(jwks.to_owned(), read_cluster_keys)?,
             token_key: Watched::open(directory.join(file::TOKEN_KEY), read_token_key)?,
@@ -260,6 +261,20 @@ fn read_settings(path: &Path) -> Result<Settings, KeysError> {
         issuers: Vec::new(),
         fingerprint: None,
     }))
+}
+
+/// Fails if `directory` has `data.crt` without `access.json`, because the default mode could be weaker than the lost one. `kvnode certs`
+/// and the operator never write that certificate without the settings.
+pub(crate) fn check_settings_not_lost(directory: &Path) -> Result<(), KeysError> {
+    let path = directory.join(file::SETTINGS);
+    if directory.join(file::DATA_CERTIFICATE).exists() && !path.exists() {
+        let reason = r#"it is missing, although data.crt exists; restore it, or create it with the TLS mode, such as {"tls": "Required"}"#;
+        return Err(KeysError::Invalid {
+            path,
+            reason: reason.to_owned(),
+        });
+    }
+    Ok(())
 }
 
 fn read_existing_settings(path: &Path) -> Result<Settings, KeysError> {

@@ -479,6 +479,20 @@ fn settings_bound_the_issuers_and_reject_empty_fields() {
     }
 }
 
+#[test]
+fn settings_may_be_absent_only_without_a_certificate_for_clients() {
+    let directory = tempfile::tempdir().unwrap();
+    let jwks = directory.path().join("jwks.json");
+    write_keys(&jwks, &[&Signer::new("one")]);
+    let error = || Files::open(&jwks, directory.path()).err().map(|error| error.to_string());
+    assert_eq!(error(), None);
+
+    std::fs::write(directory.path().join("data.crt"), "").unwrap();
+    assert!(error().is_some_and(|error| error.contains("access.json cannot be used: it is missing")));
+    std::fs::write(directory.path().join("access.json"), "{}").unwrap();
+    assert_eq!(error(), None);
+}
+
 /// The defaults would turn TLS off.
 #[test]
 fn unreadable_settings_do_not_count_as_absent() {

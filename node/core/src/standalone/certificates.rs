@@ -28,6 +28,8 @@ use kvfleet_api::access::{AccessSettings, TlsMode, file};
 use kvfleet_identity::{Authority, Certificate, ClusterId, IssueError, Pair, Role, Signer, SignerError};
 use kvfleet_units::encoding;
 
+use crate::auth::{KeysError, check_settings_not_lost};
+
 /// The certificate with which clients verify the data port.
 pub const DATA_CA: &str = "data-ca.crt";
 const DATA_CA_KEY: &str = "data-ca.key";
@@ -71,6 +73,8 @@ pub enum CertificatesError {
     },
     #[error(transparent)]
     Issue(#[from] IssueError),
+    #[error(transparent)]
+    LostSettings(KeysError),
     #[error("cannot generate the token signing key: {0}")]
     Key(#[source] SignerError),
 }
@@ -97,8 +101,8 @@ pub fn existing_cluster(directory: &Path) -> Result<Option<ClusterId>, Certifica
 /// Writes the missing files into `out`, and returns their names.
 ///
 /// # Errors
-/// Fails before it writes anything if no file is missing, if `out` has another cluster's files or half of a key pair, or if a host is not
-/// valid in a certificate.
+/// Fails before it writes anything if no file is missing, if `out` has another cluster's files or half of a key pair, if it has lost
+/// `access.json`, or if a host is not valid in a certificate.
 pub fn write(out: &Path, cluster: ClusterId, hosts: &[String]) -> Result<Vec<&'static str>, CertificatesError> {
     let mut files = match existing_cluster(out)? {
         None => cluster_files(out, cluster, hosts)?,
@@ -186,7 +190,14 @@ fn load_authority(directory: &Path, certificate: &str, key: &str) -> Result<Auth
 }
 
 fn missing_access_files(directory: &Path, cluster: ClusterId, hosts: &[String]) -> Result<Vec<NewFile>, CertificatesError> {
+    check_settings_not_lost(directory).map_err(CertificatesError::LostSettings)?;
     let mut files = Vec::new();
+    // First, so that an interrupted run does not look like lost settings.
+    if !directory.join(file::SETTINGS).exists() {
+        let mut settings = AccessSettings::default();
+        settings.tls = TlsMode::Optional;
+        files.push((file::SETTINGS, to_json(&settings)));
+    }
     if !has_pair(directory, file::DATA_CERTIFICATE, file::DATA_KEY)? {
         let authority = if has_pair(directory, DATA_CA, DATA_CA_KEY)? {
             load_authority(directory, DATA_CA, DATA_CA_KEY)?
@@ -203,11 +214,6 @@ fn missing_access_files(directory: &Path, cluster: ClusterId, hosts: &[String]) 
     }
     if !directory.join(file::TOKEN_KEY).exists() {
         files.push((file::TOKEN_KEY, Signer::generate().map_err(CertificatesError::Key)?));
-    }
-    if !directory.join(file::SETTINGS).exists() {
-        let mut settings = AccessSettings::default();
-        settings.tls = TlsMode::Optional;
-        files.push((file::SETTINGS, to_json(&settings)));
     }
     Ok(files)
 }

@@ -126,14 +126,23 @@ def test_records_that_a_restore_discarded_do_not_return(site):
     assert site.records() == {}
 
 
-def test_time_that_differs_from_the_clock_and_an_old_point_are_reported(site, shifted):
+def test_time_that_differs_from_the_clock_is_reported(site, shifted):
     site.put(key="old")
     site.back_up(**shifted(60))
     noted = (datetime.fromisoformat(site.last_point()) + timedelta(seconds=60)).isoformat()
     assert re.search(r"[56]\d s behind the agent's clock", site.run("export", "--tenant=acme", "--time", noted, **shifted(60)).stderr)
     site.back_up()
     assert "clock" not in site.run("export", "--tenant=acme", "--time", site.last_point()).stderr
-    assert "older than --max-age" in site.refused("drill", "--max-age=1h", **shifted(60 * 86_400))
+
+
+def test_drill_of_a_stopped_backup_fails_unless_its_age_is_accepted(site, shifted):
+    site.put(key="value")
+    site.back_up()
+    site.run("drill", **shifted(50 * 60))
+    assert "older than --max-age" in site.refused("drill", **shifted(70 * 60))
+    site.run("drill", "--max-age=2h", **shifted(70 * 60))
+    assert "two days old" in site.run("drill", "--max-age=none", **shifted(60 * 86_400)).stderr
+    site.run("drill", KVBACKUP_MAX_AGE="none", **shifted(60 * 86_400))
 
 
 def test_restore_above_the_quota_warns(tmp_path):

@@ -33,7 +33,7 @@ def test_tenant_between_two_shards_is_kept_and_not_duplicated(site, new_shards, 
         site.back_up(has_all_tenants=False)
         assert "its writes after" in site.run("export", "--tenant=acme").stderr
         assert "is moving" in site.run("restore", code=1).stderr
-        assert "since its move" in site.run("drill", code=3, **shifted(7_200)).stderr
+        assert "since its move" in site.run("drill", "--max-age=none", code=3, **shifted(7_200)).stderr
         site.run("prune", "--retention=1s", "--now", **shifted(3 * DAY))
         subprocess.run([built("kvbackup"), "abort", mover.id, *site.shards.backup_flags()], env={}, timeout=TIMEOUT, check=True)
         assert "step=stage" not in mover.finish()

@@ -8,7 +8,7 @@ use k8s_openapi::api::{
     core::v1::{Container, EmptyDirVolumeSource, PodSpec, Volume, VolumeMount},
 };
 use kube::ResourceExt;
-use kvfleet_api::backup::PREFERRED_WRITER_VARIABLE;
+use kvfleet_api::backup::{MAX_AGE_VARIABLE, PREFERRED_WRITER_VARIABLE};
 use kvfleet_crds::{
     KvCluster,
     names::{ANNOTATION_DRILL_REQUESTED, NODE_APPLICATION, PORT_ADMIN},
@@ -55,6 +55,8 @@ pub fn build(workload: &Workload, name: String, request: Option<&String>, timeou
     ];
     let mut template = pod::template(workload, flags)?;
     pod::set_variable(&mut template, PREFERRED_WRITER_VARIABLE, &workload.owner.uid);
+    // The condition `Current` reports a backup that has stopped. A pinned image of an earlier release would reject this value as a flag.
+    pod::set_variable(&mut template, MAX_AGE_VARIABLE, "none");
     add_scratch_member(template.spec.get_or_insert_default(), workload, image);
     let options = JobOptions {
         backoff_limit: 1,

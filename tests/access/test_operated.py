@@ -5,6 +5,7 @@ import itertools
 import json
 import re
 import secrets
+import subprocess
 import time
 
 import httpx
@@ -12,8 +13,10 @@ import pytest
 from access.cluster import Cluster
 from access.issuers import Certificate, Provider
 from access.load import both_clients
+from harness.cli.kubelet import PortForwards
+from harness.cli.statuses import loopback_node
 from harness.kubernetes import resource
-from harness.programs import wait_for
+from harness.programs import ROOT, TIMEOUT, built, wait_for
 from harness.servers import Proxy, Server
 from kvfleet import Client, Refused
 
@@ -141,7 +144,18 @@ def test_login_works_across_key_rotations_and_bad_tokens_cause_few_fetches(clust
     assert all(map(accepts, tokens))
 
 
-def test_clients_encrypt_with_the_secret_of_a_new_cluster_and_plain_http_works(cluster):
+def read_with_the_plugin(cluster, directory, key):
+    """The plugin gets only a kubeconfig, so it reads the Tenant's Secret and opens a port-forward."""
+    (member,) = cluster.members
+    with PortForwards(directory, {member.name: member}) as kubelet:
+        cluster.api.apply("default", loopback_node("loopback", kubelet.port))
+        binding = {"metadata": {"name": member.name}, "target": {"kind": "Node", "name": "loopback"}}
+        cluster.http.post(cluster.url(f"pods/{member.name}/binding"), json=binding).raise_for_status()
+        environment = {"HOME": directory, "KUBECONFIG": cluster.api.kubeconfig_for("default", directory)}
+        return subprocess.check_output([built("kubectl-kv"), "get", key, "-t", "acme"], env=environment, text=True, timeout=TIMEOUT)
+
+
+def test_clients_encrypt_with_the_secret_of_a_new_cluster_and_plain_http_works(cluster, tmp_path):
     def plain_requests():
         metrics = httpx.get(f"http://{cluster.address}:9090/metrics").text
         return float(re.search(r"^kvfleet_http_plain_requests_total (.+)", metrics, re.MULTILINE)[1])
@@ -150,6 +164,10 @@ def test_clients_encrypt_with_the_secret_of_a_new_cluster_and_plain_http_works(c
     before = plain_requests()
     with both_clients(cluster.client_secret) as exchange:
         exchange()
+    # Go builds a file that is named on the command line with the module of the working directory.
+    go_client = ["go", "run", ROOT / "tests/access/secret_client.go", cluster.client_secret]
+    assert subprocess.check_output(go_client, cwd=ROOT / "clients/go", text=True) == "from Go"
+    assert read_with_the_plugin(cluster, tmp_path, "go") == "from Go"
     assert plain_requests() == before
 
     endpoint, token = ((cluster.client_secret / name).read_text() for name in ("endpoint", "token"))

@@ -15,16 +15,23 @@ WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 METRICS_PORT = 9090
 
 
-class Kubelet(Server):
-    """Each member is a ready pod of `cluster`, with its name from `pods` if that is given. `seen` has the pod of each port-forward."""
+class PortForwards(Server):
+    """The kubelet's port. `members` has the member of each pod's name, and `seen` has the pod of each port-forward."""
 
-    def __init__(self, api, namespace, group, cluster="demo", pods=None):
-        issue(group.directory, "kubelet")
-        super().__init__(_PortForward, server_tls(group.directory, "kubelet"))
-        self.api, self.namespace, self.cluster = api, namespace, cluster
-        self.members = pods or {f"{cluster}-{member.name}": member for member in group.members}
+    def __init__(self, directory, members):
+        issue(directory, "kubelet")
+        super().__init__(_PortForward, server_tls(directory, "kubelet"))
+        self.members = members
         #: The first port-forward stays open, but delivers nothing after this many bytes.
         self.limit, self.stalled = None, threading.Event()
+
+
+class Kubelet(PortForwards):
+    """Each member is a ready pod of `cluster`, with its name from `pods` if that is given."""
+
+    def __init__(self, api, namespace, group, cluster="demo", pods=None):
+        super().__init__(group.directory, pods or {f"{cluster}-{member.name}": member for member in group.members})
+        self.api, self.namespace, self.cluster = api, namespace, cluster
         api.apply(namespace, loopback_node(namespace, self.port), *map(self.pod, self.members))
 
     def __exit__(self, *_):
@@ -54,7 +61,7 @@ class _PortForward(Handler):
         self.end_headers()
         for channel in [b"\0", b"\1"]:
             self.send_frame(channel + port.to_bytes(2, "little"))
-        with socket.create_connection(("127.0.0.1", local_port)) as member:
+        with socket.create_connection((self.server.members[pod].host, local_port)) as member:
             while limit is None or limit > 0:
                 if self.connection.pending() or self.connection in select.select([self.connection, member], [], [])[0]:
                     member.sendall(self.read_frame()[1:])

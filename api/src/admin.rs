@@ -254,7 +254,7 @@ pub struct MemberReport {
     /// The members or settings that prevent the leader from raising the feature level. Reported only by the leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub level_held_by: Vec<String>,
-    /// The feature levels that this version supports, or 0 to 0 if it [predates them](MemberReport::predates_feature_levels).
+    /// The feature levels that this version supports, or 0 to 0 for release 0.1.0, which has none.
     #[serde(default)]
     pub supported_levels: LevelRange,
     /// Size of the data directory in bytes.
@@ -286,11 +286,6 @@ impl MemberReport {
     /// Whether the member works, but asks for a restart.
     pub fn needs_restart(&self) -> bool {
         self.reason.as_deref() == Some(Self::MEMORY_LIMIT_LOWERED)
-    }
-
-    /// Whether the member runs release 0.1.0, which reports no feature levels and cannot be in one group with a later release.
-    pub fn predates_feature_levels(&self) -> bool {
-        self.supported_levels.highest == 0
     }
 }
 
@@ -529,11 +524,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn report_of_0_1_0_predates_feature_levels() {
-        let mut report: MemberReport = serde_json::from_str(include_str!("admin/members-0.1.0.json")).unwrap();
-        assert!(report.predates_feature_levels());
-
-        report.supported_levels = LevelRange { lowest: 1, highest: 1 };
-        assert!(!report.predates_feature_levels());
+    fn report_of_0_1_0_has_no_feature_levels() {
+        let report: MemberReport = serde_json::from_str(include_str!("admin/members-0.1.0.json")).unwrap();
+        assert_eq!((report.level, report.supported_levels.highest), (None, 0));
     }
 }

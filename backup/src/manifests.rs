@@ -106,36 +106,10 @@ pub async fn write(
     errors.into_iter().next().map_or(Ok(()), Err)
 }
 
-/// Encodes a value whose field names need no quotes. Every string is quoted, because kubectl reads YAML 1.1, in which a plain `no` or
-/// `1_000` is not a string.
-fn yaml_lines(value: &Value) -> Vec<String> {
-    let nested = |value, first: &'static str| {
-        let prefixes = std::iter::once(first).chain(std::iter::repeat("  "));
-        prefixes.zip(yaml_lines(value)).map(|(prefix, line)| format!("{prefix}{line}"))
-    };
-    match value {
-        Value::Object(fields) => {
-            let field = |(name, value): (&String, _)| match value {
-                &Value::Object(_) | &Value::Array(_) => std::iter::once(format!("{name}:")).chain(nested(value, "  ")).collect(),
-                scalar => vec![format!("{name}: {}", yaml_lines(scalar).concat())],
-            };
-            fields.iter().flat_map(field).collect()
-        }
-        Value::Array(items) => items.iter().flat_map(|item| nested(item, "- ")).collect(),
-        scalar => {
-            let escape = |character: char| match character {
-                '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
-                    format!("\\u{:04x}", u32::from(character))
-                }
-                _ => character.to_string(),
-            };
-            vec![scalar.to_string().chars().map(escape).collect()]
-        }
-    }
-}
-
+/// Quotes every string, because kubectl reads YAML 1.1, in which a plain `no` or `1_000` is not a string.
 fn document(object: &Value) -> String {
-    format!("---\n{}", yaml_lines(object).join("\n"))
+    let yaml = serde_saphyr::to_string_with_options(object, serde_saphyr::ser_options! { quote_all: true });
+    format!("---\n{}", yaml.expect("JSON values serialise").trim_end())
 }
 
 /// States every limit, because the backup does not say which came from the defaults of the former cluster. The exception is a raised
@@ -309,7 +283,7 @@ mod tests {
         assert_eq!(spec["grants"], grants);
         assert_eq!(spec["weight"], 7);
         // kubectl reads YAML 1.1, in which these would not be strings.
-        assert!(!yaml.contains(": no\n") && !yaml.contains(": 1_000"), "{yaml}");
+        assert!(yaml.contains("prefix: 'no'\n") && yaml.contains("value: '1_000'\n"), "{yaml}");
 
         let definition = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../crds/generated/tenants.yaml")).unwrap();
         let definition: Value = serde_yaml::from_str(&definition).unwrap();

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,7 +16,7 @@ import (
 	"sync"
 	"time"
 	"unicode"
-	"unicode/utf16"
+	"unicode/utf8"
 )
 
 const (
@@ -251,16 +250,14 @@ func readEndpoint(dir string) (string, error) {
 	return text, err
 }
 
-// readText reads UTF-8, or the UTF-16 with a byte order mark that Windows PowerShell writes.
+// readText reads a file in UTF-8, and removes its byte order mark.
 func readText(path string) (string, error) {
 	data, err := os.ReadFile(path)
-	if !bytes.HasPrefix(data, []byte{0xff, 0xfe}) {
-		return strings.TrimPrefix(string(data), "\ufeff"), err
+	if err != nil {
+		return "", err
 	}
-
-	var units []uint16
-	for at := 2; at+1 < len(data); at += 2 {
-		units = append(units, binary.LittleEndian.Uint16(data[at:]))
+	if !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0 {
+		return "", fmt.Errorf("%s is not UTF-8 text: save it as UTF-8", path)
 	}
-	return string(utf16.Decode(units)), err
+	return strings.TrimPrefix(string(data), "\ufeff"), nil
 }

@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
+use pem::{EncodeConfig, LineEnding, Pem};
 use rustls::{
     CertificateError, RootCertStore,
     client::{verify_server_cert_signed_by_trust_anchor, verify_server_name},
@@ -74,7 +75,7 @@ impl ServerCertificate {
         }
         let pair = Pair {
             certificate: leaf.pem.clone(),
-            key: trimmed_lines("tls.key", key)?,
+            key: normalize(bounded("tls.key", key)?),
         };
         IssuerKey::from_pem(&pair.key).map_err(|error| ServerCertificateError::Key(error.to_string()))?;
         if !pair.belongs_together() {
@@ -227,32 +228,37 @@ fn named_issuers<'a>(chain: impl Iterator<Item = &'a Certificate>, roots: &[Cert
     let blocks: Vec<_> = roots
         .iter()
         .filter(|root| is_named(root))
-        .map(|root| pem::Pem::new("CERTIFICATE", root.to_vec()))
+        .map(|root| Pem::new("CERTIFICATE", root.to_vec()))
         .collect();
-    Certificate::all_in(&pem::encode_many(&blocks).replace('\r', "")).collect()
+    Certificate::all_in(&encode(&blocks)).collect()
 }
 
 fn der(certificate: &Certificate) -> Option<CertificateDer<'static>> {
     CertificateDer::from_pem_slice(certificate.pem.as_bytes()).ok()
 }
 
-/// Removes byte order marks, carriage returns, indentation and empty lines.
-fn trimmed_lines(file: &'static str, text: &str) -> Result<String, ServerCertificateError> {
+fn bounded<'t>(file: &'static str, text: &'t str) -> Result<&'t str, ServerCertificateError> {
     if text.len() > MAX_FILE_BYTES {
         return Err(ServerCertificateError::TooLarge(file));
     }
-    let lines = text
-        .lines()
-        .map(|line| line.trim_matches(|letter: char| letter.is_whitespace() || letter == '\u{FEFF}'));
-    Ok(lines.filter(|line| !line.is_empty()).flat_map(|line| [line, "\n"]).collect())
+    Ok(text)
+}
+
+fn encode(blocks: &[Pem]) -> String {
+    let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
+    blocks.iter().map(|block| pem::encode_config(block, config)).collect()
+}
+
+/// Returns the PEM blocks of `text` without indentation and carriage returns, or nothing if one is damaged.
+fn normalize(text: &str) -> String {
+    encode(&pem::parse_many(text).unwrap_or_default())
 }
 
 fn certificates(file: &'static str, text: &str) -> Result<Vec<Certificate>, ServerCertificateError> {
-    let text = trimmed_lines(file, text)?;
-    let found: Vec<Certificate> = Certificate::all_in(&text).collect();
+    let found: Vec<Certificate> = Certificate::all_in(&normalize(bounded(file, text)?)).collect();
     if found.len() > MAX_CERTIFICATES {
         Err(ServerCertificateError::TooLarge(file))
-    } else if found.len() != text.matches("BEGIN CERTIFICATE").count() || found.is_empty() != text.is_empty() {
+    } else if found.len() != text.matches("BEGIN CERTIFICATE").count() || found.is_empty() != text.trim().is_empty() {
         Err(ServerCertificateError::Malformed(file))
     } else {
         Ok(found)

@@ -3,10 +3,7 @@
 //! Signing is deterministic, so a Secret changes only if the claims or the key change. EdDSA is the only supported algorithm, which rules
 //! out `alg` confusion. Tokens are not encrypted, and the caller interprets the claims.
 
-use base64::{
-    Engine,
-    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
-};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kvfleet_api::token::{Header, Jwk, JwkSet};
 use rcgen::PKCS_ED25519;
 use ring::{
@@ -18,12 +15,8 @@ use serde::{
     de::{DeserializeOwned, IgnoredAny},
 };
 
-const BEGIN: &str = "-----BEGIN PRIVATE KEY-----";
-const END: &str = "-----END PRIVATE KEY-----";
-
 /// Error in loading or generating a signing key. No variant quotes the input, because it is secret and errors are displayed.
 #[derive(Debug, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum SignerError {
     /// The text is not a private key in PEM form.
     #[error("it is not PEM text with a `-----BEGIN PRIVATE KEY-----` block")]
@@ -64,13 +57,13 @@ impl Signer {
     /// # Errors
     /// Fails unless the text contains an Ed25519 key in PKCS #8 form.
     pub fn from_pem(text: &str) -> Result<Self, SignerError> {
-        let body = text.split_once(BEGIN).and_then(|(_, after)| after.split_once(END));
-        let (body, _) = body.ok_or(SignerError::NotPem)?;
-        let document = STANDARD
-            .decode(body.split_whitespace().collect::<String>())
-            .map_err(|_| SignerError::NotPem)?;
+        let blocks = pem::parse_many(text).map_err(|_| SignerError::NotPem)?;
+        let key = blocks
+            .iter()
+            .find(|block| block.tag() == "PRIVATE KEY")
+            .ok_or(SignerError::NotPem)?;
         // Other tools omit the public key from PKCS #8. Accept both forms.
-        let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&document).map_err(SignerError::NotEd25519)?;
+        let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(key.contents()).map_err(SignerError::NotEd25519)?;
         let x = URL_SAFE_NO_PAD.encode(pair.public_key().as_ref());
         // The key id is the RFC 7638 thumbprint: only the required fields, sorted by name, without whitespace.
         let canonical = format!(r#"{{"crv":"Ed25519","kty":"OKP","x":"{x}"}}"#);
@@ -128,7 +121,6 @@ impl Signer {
 
 /// Error in loading a JWK set.
 #[derive(Debug, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum KeySetError {
     /// The text is not a JWK set.
     #[error("it is not a JWK set (RFC 7517)")]
@@ -249,8 +241,8 @@ mod tests {
         let flat = KEY.replace('\n', " ");
         assert_eq!(Signer::from_pem(&flat).unwrap().jwk, Signer::from_pem(KEY).unwrap().jwk);
         for broken in [
-            flat.replace(END, ""),
-            flat.replace(BEGIN, "-----BEGIN KEY-----"),
+            flat.replace("-----END PRIVATE KEY-----", ""),
+            flat.replace("BEGIN PRIVATE KEY", "BEGIN KEY"),
             flat.replace("MC4C", "MC4*"),
             flat.replace("MC4C", "MC4D"),
         ] {

@@ -80,11 +80,8 @@ fn main() -> io::Result<()> {
             _ => directory = PathBuf::from(argument),
         }
     }
-    let directory = directory.join(format!("log-bench-{}", std::process::id()));
     fs::create_dir_all(&directory)?;
-    let outcome = run(&directory);
-    fs::remove_dir_all(&directory)?;
-    let report = outcome?;
+    let report = run(tempfile::tempdir_in(directory)?.path())?;
     json.map_or(Ok(()), |path| fs::write(path, report.to_string()))
 }
 

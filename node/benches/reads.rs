@@ -54,11 +54,8 @@ fn main() -> io::Result<()> {
             _ => directory = PathBuf::from(argument),
         }
     }
-    let directory = directory.join(format!("reads-bench-{}", std::process::id()));
     fs::create_dir_all(&directory)?;
-    let outcome = run(&directory, &counts, memory_limit);
-    fs::remove_dir_all(&directory)?;
-    let report = outcome?;
+    let report = run(tempfile::tempdir_in(directory)?.path(), &counts, memory_limit)?;
     json.map_or(Ok(()), |path| fs::write(path, report.to_string()))
 }
 

@@ -82,13 +82,13 @@ def test_a_member_starts_from_files_saved_on_windows(tmp_path, encoding):
             assert client.put("a", "1").revision > 0
 
 
-@pytest.mark.parametrize(("name", "encoding", "named"), [*((name, "utf-32", "UTF-32") for name in FILES), (FILES[1], "cp1252", "1252")])
-def test_another_encoding_is_named_with_its_file(tmp_path, name, encoding, named):
+@pytest.mark.parametrize(("name", "encoding"), [*((name, "utf-16-le") for name in FILES), (FILES[1], "cp1252"), (FILES[1], "utf-32")])
+def test_another_encoding_is_rejected_with_its_file(tmp_path, name, encoding):
     _, command = configured_by_file(tmp_path)
     (tmp_path / name).write_text((tmp_path / name).read_text(), encoding=encoding)
     ended = subprocess.run(command, check=False, capture_output=True, text=True, timeout=TIMEOUT)
     message = ended.stderr.splitlines()[-1]
     assert ended.returncode != 0
     assert name in message
-    assert named in message
+    assert "text in line 1: save it as UTF-8, or as UTF-16 with a byte order mark" in message
     assert "permissions" not in message

@@ -196,7 +196,7 @@ impl GivenToken {
     }
 }
 
-/// Reads a small text file in UTF-8 or UTF-16. `flag` names it in errors.
+/// Reads a small text file in UTF-8, or in UTF-16 with a byte order mark. `flag` names it in errors.
 pub fn read_text(flag: &str, file: &Path) -> Result<String> {
     use std::io::Read;
     // The value may be a token that was passed in place of its file.

@@ -111,7 +111,7 @@ pub(super) fn at_revision(revision: Option<u64>) -> String {
 
 /// Converts text with a byte order mark to plain UTF-8, and removes the white space around a counter.
 fn normalize(mut value: Vec<u8>, kind: Kind) -> Result<Bytes> {
-    if kind != Kind::Bytes && matches!(value.as_slice(), [0xEF, 0xBB, 0xBF, ..] | [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..]) {
+    if kind != Kind::Bytes && encoding_rs::Encoding::for_bom(&value).is_some() {
         value = Input::VALUE.decode(&value)?.into_bytes();
     }
     Ok(if kind == Kind::Counter {

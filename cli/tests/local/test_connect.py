@@ -9,7 +9,7 @@ from harness.cli.streams import Relay
 from harness.programs import TIMEOUT, built, free_ports
 from harness.servers import Handler, Server
 
-ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"]
+ENCODINGS = ["utf-8", "utf-8-sig", "utf-16"]
 
 
 def problem(result):
@@ -24,6 +24,8 @@ def test_token_file_may_be_saved_by_windows(command, group, tmp_path):
     for encoding in ENCODINGS:
         (tmp_path / "token").write_bytes(f"{token}\r\n".encode(encoding))
         command(*arguments, "token")
+    (tmp_path / "token").write_bytes(token.encode("utf-16-le"))
+    assert "UTF-16 with a byte order mark" in command(*arguments, "token", code=2).stderr
     command(*arguments, "/dev/stdin", stdin=f'"Bearer {token}"\n')
     for text in ["", f"{token}\n{token}\n"]:
         (tmp_path / "token").write_text(text)

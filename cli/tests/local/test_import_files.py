@@ -22,7 +22,7 @@ ENCODINGS = {
     "plain": str.encode,
     "bom": lambda text: text.encode("utf-8-sig"),
     "powershell": lambda text: ("\ufeff" + text.replace("\n", "\r\n")).encode("utf-16-le"),
-    "utf-16-be": lambda text: text.encode("utf-16-be"),
+    "utf-16-be": lambda text: ("\ufeff" + text).encode("utf-16-be"),
     "cr": lambda text: text.replace("\n", "\r").encode(),
     "gzip": lambda text: gzip.compress(text.encode("utf-16")),
 }
@@ -90,11 +90,11 @@ def workbook():
 
 
 REJECTED = {
-    "line 2: the text is not UTF-8, but probably Windows-1252": "key,value\ncity,Zürich\n".encode("cp1252"),
+    "line 2: the text is not UTF-8": "key,value\ncity,Zürich\n".encode("cp1252"),
     "line 1: the text is not UTF-8": '{"key":"city","value":"Zürich"}'.encode("cp1252"),
-    "probably Windows-1252": '{"city":"Zürich"}'.encode("cp1252"),
+    "save the file as UTF-8": '{"city":"Zürich"}'.encode("cp1252"),
     "xlsx": workbook(),
-    "UTF-32": CSV.encode("utf-32"),
+    "the text is not UTF-8": CSV.encode("utf-32"),
     "damaged UTF-16": CSV.encode("utf-16")[:-1],
     "gzip data is truncated": gzip.compress(CSV.encode())[:-6],
     "the format is unknown": "a,1\nb,2\n",
@@ -121,6 +121,14 @@ def test_encoding_does_not_change_the_records(kv, group, form, encoding):
     prefix = f"{form}/{encoding}/"
     run_import(kv, ENCODINGS[encoding](CLEAN[form]), "--prefix", prefix)
     assert values(group, prefix=prefix) == EXPECTED
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("form", CLEAN)
+def test_utf16_without_a_mark_is_rejected(kv, group, form, encoding):
+    result = run_import(kv, CLEAN[form].encode(encoding), "--prefix=unmarked/", code=2)
+    assert "UTF-16 with a byte order mark" in result.stderr
+    assert values(group, prefix="unmarked/") == {}
 
 
 @pytest.mark.parametrize("layout", TABLES)

@@ -43,6 +43,7 @@ def test_list_is_a_stack_or_a_queue(kv, group):
     kv("push", "jobs", "b", -1)
     kv("push", "jobs", "a\x1b", "--end", "head")
     assert "has 6 elements" in kv("push", "jobs", "-", stdin="c\r\n\r\né\r\n".encode("utf-16")).text
+    assert "UTF-16 with a byte order mark" in kv("push", "jobs", "-", stdin="d\r\n".encode("utf-16-le"), code=2).stderr
     kv("push", "jobs", code=2)
     kv("push", "jobs", "-", code=2)
     assert (kv("pop", "jobs").text, kv("pop", "jobs", "--end", "head", "--count", 2).text) == ("é\n", "a\x1b\nb\n")

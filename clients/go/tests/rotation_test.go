@@ -38,6 +38,22 @@ func asAdmin(t *testing.T, method, resource, body string) (created token) {
 	return created
 }
 
+func TestSecretFilesAreUTF8(t *testing.T) {
+	secret := t.TempDir()
+	token := asAdmin(t, http.MethodPost, "/tokens", `{"name":"utf8","rules":[{"scopes":["write"],"prefix":"utf8"}]}`).Token
+	replace(secret, "endpoint", "\ufeff"+endpoint(setup.Members[0], "team")+"\r\n")
+	replace(secret, "token", "\ufeff"+token+"\r\n")
+	client := must(kvfleet.FromSecret(secret))
+	defer client.Close()
+	must(client.Put(testContext(t), "utf8", kvfleet.Text("a")))
+
+	for _, utf16 := range []string{"\xff\xfea\x00", "a\x00"} {
+		replace(secret, "token", utf16)
+		_, err := kvfleet.FromSecret(secret)
+		expect(t, err != nil && strings.Contains(err.Error(), "token is not UTF-8 text"), true)
+	}
+}
+
 func TestWatchFollowsTokenRotations(t *testing.T) {
 	ctx := testContext(t)
 	writer := connectTo(t, setup.Members[0], "team")

@@ -1,86 +1,156 @@
-//! Decodes text files as editors and shells save them: UTF-8 or UTF-16, with or without a byte order mark.
+//! Decodes text as editors and shells save it. Text is UTF-8, unless a byte order mark selects UTF-16. The mark is removed.
 
-/// The bytes are neither UTF-8 nor UTF-16. The message continues a sentence that begins with the file's name.
+use std::borrow::Cow;
+
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
+
+/// The length of the longest byte order mark.
+const MARK_BYTES: usize = 3;
+
+/// A file is not text in a supported encoding. The message continues a sentence that begins with the file's name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EncodingError {
-    /// The first bytes identify another format.
-    #[error("is {0}: save it as plain UTF-8 text")]
-    Unsupported(&'static str),
-    /// The bytes start like UTF-16, but end in half a character or hold an unpaired surrogate.
-    #[error("is truncated or damaged UTF-16: save it again as UTF-8")]
-    DamagedUtf16,
-    /// A byte sequence is not UTF-8.
-    #[error("is not UTF-8 in line {line}, but binary or a legacy encoding such as Windows-1252 or Latin-1: save it as UTF-8")]
-    Legacy {
-        /// The first such line, counted from 1.
-        line: usize,
-    },
+#[error("is not {encoding} text in line {line}: save it as UTF-8, or as UTF-16 with a byte order mark")]
+pub struct EncodingError {
+    encoding: &'static str,
+    line: usize,
 }
 
-/// Decodes `bytes`, and returns the text without its byte order mark.
-///
-/// Without a mark, UTF-16 and UTF-32 are recognized by the zero bytes of an ASCII first character.
+/// Text with the mark of UTF-16 ends in half a character, or has an unpaired surrogate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the text is truncated or damaged UTF-16; save it again as UTF-8")]
+pub struct DamagedUtf16;
+
+/// Decodes a whole file.
 ///
 /// # Errors
-/// [`EncodingError`] names the unsupported encoding.
+/// Fails for a malformed character, and for NUL. UTF-16 without a mark is often valid UTF-8, with a NUL beside each letter.
 pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
-    let text = match bytes {
-        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] | [1..=0x7F, 0, 0, 0, ..] | [0, 0, 0, 1..=0x7F, ..] => {
-            return Err(EncodingError::Unsupported("UTF-32"));
-        }
-        [0x1F, 0x8B, ..] => return Err(EncodingError::Unsupported("compressed with gzip")),
-        [b'P', b'K', 3, 4, ..] => return Err(EncodingError::Unsupported("a ZIP archive or an office document")),
-        [0xFF, 0xFE, ..] | [1..=0x7F, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
-        [0xFE, 0xFF, ..] | [0, 1..=0x7F, ..] => utf16(bytes, u16::from_be_bytes)?,
-        _ => str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
-            let valid = bytes.iter().take(error.valid_up_to());
-            EncodingError::Legacy {
-                line: 1 + valid.filter(|byte| **byte == b'\n').count(),
-            }
-        })?,
-    };
-    Ok(text.trim_start_matches('\u{FEFF}').to_owned())
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    let is_invalid = |character| character == '\0' || (is_malformed && character == char::REPLACEMENT_CHARACTER);
+    match text.split_once(is_invalid) {
+        None => Ok(text.into_owned()),
+        Some((valid, _)) => Err(EncodingError {
+            encoding: encoding.name(),
+            line: valid.split('\n').count(),
+        }),
+    }
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError> {
-    let (pairs, []) = bytes.as_chunks::<2>() else {
-        return Err(EncodingError::DamagedUtf16);
-    };
-    let characters = char::decode_utf16(pairs.iter().copied().map(unit));
-    characters.collect::<Result<_, _>>().map_err(|_| EncodingError::DamagedUtf16)
+/// Converts a stream to UTF-8. UTF-8 passes through unchecked, so that the caller's parser can report the position of an error.
+#[derive(Default)]
+pub struct Transcoder {
+    /// The first bytes, until there are enough for a mark.
+    start: Vec<u8>,
+    decoder: Option<Decoder>,
+}
+
+impl Transcoder {
+    /// Converts the next chunk, which may end within a character.
+    ///
+    /// # Errors
+    /// Fails for malformed UTF-16.
+    pub fn push<'c>(&mut self, chunk: &'c [u8]) -> Result<Cow<'c, [u8]>, DamagedUtf16> {
+        let Some(decoder) = &mut self.decoder else {
+            self.start.extend_from_slice(chunk);
+            if self.start.len() < MARK_BYTES {
+                return Ok(Cow::Borrowed(&[]));
+            }
+            return self.convert_start().map(Cow::Owned);
+        };
+        if decoder.encoding() == UTF_8 {
+            return Ok(Cow::Borrowed(chunk));
+        }
+
+        let mut text = vec![
+            0;
+            decoder
+                .max_utf8_buffer_length_without_replacement(chunk.len())
+                .ok_or(DamagedUtf16)?
+        ];
+        let (DecoderResult::InputEmpty, _, written) = decoder.decode_to_utf8_without_replacement(chunk, &mut text, false) else {
+            return Err(DamagedUtf16);
+        };
+        text.truncate(written);
+        Ok(Cow::Owned(text))
+    }
+
+    /// Ends the stream, and returns the text that was held back.
+    ///
+    /// # Errors
+    /// Fails if UTF-16 ends within a character.
+    pub fn finish(&mut self) -> Result<Vec<u8>, DamagedUtf16> {
+        let Some(mut decoder) = self.decoder.take() else {
+            return self.convert_start();
+        };
+        match decoder.decode_to_utf8_without_replacement(&[], &mut [0; 4], true) {
+            (DecoderResult::InputEmpty, ..) => Ok(Vec::new()),
+            _ => Err(DamagedUtf16),
+        }
+    }
+
+    fn convert_start(&mut self) -> Result<Vec<u8>, DamagedUtf16> {
+        let start = std::mem::take(&mut self.start);
+        let (encoding, mark_bytes) = Encoding::for_bom(&start).unwrap_or((UTF_8, 0));
+        self.decoder = Some(encoding.new_decoder_without_bom_handling());
+        self.push(start.get(mark_bytes..).unwrap_or_default()).map(Cow::into_owned)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const TEXT: &str = "name: Zoë 🙂\r\nshard: 0\r\n";
+    const TEXT: &str = "name: Zoë 🙂 \u{FFFD}\r\nshard: 0\r\n";
+
+    fn utf16(text: &str, order: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(order).collect()
+    }
+
+    fn transcode(bytes: &[u8], chunk_bytes: usize) -> Result<Vec<u8>, DamagedUtf16> {
+        let mut transcoder = Transcoder::default();
+        let mut text = Vec::new();
+        for chunk in bytes.chunks(chunk_bytes) {
+            text.extend_from_slice(&transcoder.push(chunk)?);
+        }
+        text.extend(transcoder.finish()?);
+        Ok(text)
+    }
 
     #[test]
-    fn utf8_and_utf16_decode_to_the_same_text() {
-        for text in [TEXT.to_owned(), format!("\u{FEFF}{TEXT}")] {
-            let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-            let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-            for bytes in [text.as_bytes(), &little, &big] {
-                assert_eq!(decode(bytes).as_deref(), Ok(TEXT), "{bytes:?}");
+    fn utf8_and_utf16_with_a_mark_decode_to_the_same_text() {
+        for text in [TEXT, "a", ""] {
+            let marked = format!("\u{FEFF}{text}");
+            let little = utf16(&marked, u16::to_le_bytes);
+            let big = utf16(&marked, u16::to_be_bytes);
+            for bytes in [text.as_bytes(), marked.as_bytes(), &little, &big] {
+                assert_eq!(decode(bytes).as_deref(), Ok(text), "{bytes:?}");
+                for chunk_bytes in [1, 2, 3, 100] {
+                    assert_eq!(transcode(bytes, chunk_bytes), Ok(text.into()), "{bytes:?}");
+                }
             }
-        }
-        for empty in [&b""[..], b"\xEF\xBB\xBF", b"\xFF\xFE"] {
-            assert_eq!(decode(empty).as_deref(), Ok(""));
         }
     }
 
     #[test]
-    fn other_encodings_are_named() {
-        for text in [TEXT.to_owned(), format!("\u{FEFF}{TEXT}")] {
-            for order in [u32::to_le_bytes, u32::to_be_bytes] {
-                let bytes: Vec<u8> = text.chars().map(u32::from).flat_map(order).collect();
-                assert_eq!(decode(&bytes), Err(EncodingError::Unsupported("UTF-32")));
+    fn other_bytes_are_rejected_with_their_line() {
+        for (bytes, encoding, line) in [
+            (&b"shard: 0\n# Zo\xEB\n"[..], "UTF-8", 2),
+            (&utf16("shard: 0", u16::to_le_bytes), "UTF-8", 1),
+            (&utf16("shard: 0", u16::to_be_bytes), "UTF-8", 1),
+            (b"\xFF\xFE\0\0a\0\0\0", "UTF-16LE", 1),
+            (b"\xFF\xFEa\0\n\0b", "UTF-16LE", 2),
+            (b"\xFF\xFE\x3D\xD8a\0", "UTF-16LE", 1),
+        ] {
+            assert_eq!(decode(bytes), Err(EncodingError { encoding, line }), "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn damaged_utf16_stream_is_an_error() {
+        for bytes in [&b"\xFF\xFEa"[..], b"\xFF\xFEa\0b", b"\xFF\xFE\x3D\xD8a\0", b"\xFF\xFEa\0\x3D\xD8"] {
+            for chunk_bytes in [1, 100] {
+                assert_eq!(transcode(bytes, chunk_bytes), Err(DamagedUtf16), "{bytes:?}");
             }
         }
-        assert_eq!(decode(b"shard: 0\n# Zo\xEB\n"), Err(EncodingError::Legacy { line: 2 }));
-        assert_eq!(decode(b"\x1F\x8B\x08\0"), Err(EncodingError::Unsupported("compressed with gzip")));
-        assert_eq!(decode(b"\xFF\xFEa\0b"), Err(EncodingError::DamagedUtf16));
-        assert_eq!(decode(b"\xFF\xFE\x3D\xD8a\0"), Err(EncodingError::DamagedUtf16));
     }
 }

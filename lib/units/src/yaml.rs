@@ -1,4 +1,4 @@
-//! Explains a tab in the indentation of a YAML file, which parsers report without a remedy.
+//! Explains a tab in the indentation of a YAML file, which the parser reports without a remedy, and often in an earlier line.
 
 /// Returns the problem and its remedy, if a tab explains the syntax error in `line`. Lines count from 1.
 ///
@@ -19,8 +19,6 @@ pub fn explain_tab(text: &str, line: u64) -> Option<String> {
     ))
 }
 
-/// The dash of a list item counts as indentation.
 fn is_indented_with_tab(line: &str) -> bool {
-    let mut indentation = line.chars().take_while(|character| matches!(character, ' ' | '\t' | '-'));
-    indentation.any(|character| character == '\t')
+    line.trim_start_matches(' ').starts_with('\t')
 }

@@ -10,10 +10,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::{
-    admin_port::AdminPort, disk_monitor::DiskMonitor, error::LifecycleError, process::Process, provisioning::Provisioning,
-    temp_dir::TempDataDir,
-};
+use super::{admin_port::AdminPort, disk_monitor::DiskMonitor, error::LifecycleError, process::Process, provisioning::Provisioning};
 use crate::redis::RedisServer;
 
 /// A member whose stores are open and whose ports are served.
@@ -40,7 +37,7 @@ pub(super) struct OpenMember<'a> {
     pub(super) _flush_monitor: FlushMonitorGuard,
     pub(super) _maintenance: MaintenanceGuard,
     // Declared last, so that it is removed after everything that uses it is dropped.
-    pub(super) temp_dir: Option<TempDataDir>,
+    pub(super) temp_dir: Option<tempfile::TempDir>,
 }
 
 impl OpenMember<'_> {

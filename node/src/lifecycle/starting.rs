@@ -30,8 +30,7 @@ use super::{
     process::Process,
     provisioning,
     quarantined::Quarantined,
-    rebuild, stores,
-    temp_dir::TempDataDir,
+    rebuild, stores, temp_dir,
 };
 use crate::migration::{self, MigrationStep};
 
@@ -58,9 +57,9 @@ pub(super) async fn open(process: &Process) -> Result<StartOutcome<'_>, Lifecycl
             ..
         } => {
             let created = if *data == DataLocation::InMemory {
-                TempDataDir::in_memory()
+                temp_dir::in_memory()
             } else {
-                TempDataDir::create()
+                temp_dir::create()
             };
             let temp_dir = created.map_err(LifecycleError::TempDir)?;
             (temp_dir.path().join("data"), None, Some(temp_dir))
@@ -110,7 +109,7 @@ async fn open_locked(
     process: &Process,
     lock: data_dir::DirLock,
     cluster: Option<ClusterId>,
-    temp_dir: Option<TempDataDir>,
+    temp_dir: Option<tempfile::TempDir>,
 ) -> Result<OpenMember<'_>, LifecycleError> {
     let Process { config, health, ports, .. } = process;
     let shard = config.shard;

@@ -297,6 +297,6 @@ async fn plan_reads_utf16_and_reports_legacy_encoding() -> Result<()> {
     );
     assert_eq!(plan(with_bom.into())?.stdout, clean.stdout);
     let latin1 = plan(manifest.chars().map(|character| u8::try_from(character).unwrap()).collect())?;
-    ensure!(String::from_utf8_lossy(&latin1.stderr).contains("Latin-1"), "{latin1:?}");
+    ensure!(String::from_utf8_lossy(&latin1.stderr).contains("is not UTF-8"), "{latin1:?}");
     Ok(())
 }

@@ -2,15 +2,15 @@
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
-use encoding_rs::{Decoder, DecoderResult, UTF_16BE, UTF_16LE};
 use flate2::read::MultiGzDecoder;
+use kvfleet_units::encoding::Transcoder;
 
 use crate::error::Error;
 
 /// Bytes from which the format is detected.
 pub const HEAD_BYTES: usize = 64 << 10;
 pub const BOM: &[u8] = b"\xEF\xBB\xBF";
-pub const NOT_UTF8: &str = "the text is not UTF-8, but probably Windows-1252; save the file as UTF-8, or convert it with iconv";
+pub const NOT_UTF8: &str = "the text is not UTF-8; save the file as UTF-8, or as UTF-16 with a byte order mark";
 
 /// Text without a byte order mark. The parser of a format checks that it is UTF-8, because it knows the position.
 pub type Text<'a> = Box<dyn Read + 'a>;
@@ -24,22 +24,17 @@ pub fn open<'a>(bytes: impl Read + 'a) -> io::Result<(Vec<u8>, Text<'a>)> {
     if let Some(problem) = unsupported(&magic) {
         return Err(io::Error::other(problem));
     }
-    let encoding = match magic.as_slice() {
-        [0xFF, 0xFE, ..] | [1..=0x7F, 0, ..] => Some(UTF_16LE),
-        [0xFE, 0xFF, ..] | [0, 1..=0x7F, ..] => Some(UTF_16BE),
-        _ => None,
+
+    let decoded = Decoded {
+        bytes: BufReader::with_capacity(HEAD_BYTES, bytes),
+        transcoder: Some(Transcoder::default()),
+        text: Cursor::default(),
     };
-    if let Some(encoding) = encoding {
-        bytes = Box::new(Utf16 {
-            bytes: BufReader::new(bytes),
-            decoder: Some(encoding.new_decoder_without_bom_handling()),
-            decoded: Cursor::default(),
-        });
-    }
-    let (mut head, mut text) = peek(bytes, HEAD_BYTES)?;
-    while head.starts_with(BOM) {
-        head.drain(..BOM.len());
-        text.read_exact(&mut [0; BOM.len()])?;
+    let (head, text) = peek(Box::new(decoded), HEAD_BYTES)?;
+    // No format starts with a line that has a NUL. Without this check, UTF-16 without a mark would be reported as an unknown format.
+    let mut first_line = head.trim_ascii_start().iter().take_while(|byte| **byte != b'\n');
+    if first_line.any(|byte| *byte == 0) {
+        return Err(io::Error::other(NOT_UTF8));
     }
     Ok((head, text))
 }
@@ -76,9 +71,6 @@ fn unsupported(magic: &[u8]) -> Option<&'static str> {
         | [0xFD, b'7', b'z', b'X', b'Z', ..]
         | [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..]
         | [0x1F, 0x8B, ..] => "this is compressed with zstd, xz or bzip2, or twice; decompress it first",
-        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] | [1..=0x7F, 0, 0, 0, ..] | [0, 0, 0, 1..=0x7F, ..] => {
-            "this is UTF-32; save it as UTF-8"
-        }
         _ => return None,
     })
 }
@@ -95,32 +87,29 @@ impl<R: Read> Read for Gzip<R> {
     }
 }
 
-/// Decodes UTF-16. Damaged text is an error, not a replacement character.
-struct Utf16<R> {
+/// Reads through a [`Transcoder`].
+struct Decoded<R> {
     bytes: R,
     /// `None` after the end.
-    decoder: Option<Decoder>,
-    decoded: Cursor<Vec<u8>>,
+    transcoder: Option<Transcoder>,
+    text: Cursor<Vec<u8>>,
 }
 
-impl<R: BufRead> Read for Utf16<R> {
+impl<R: BufRead> Read for Decoded<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.decoded.fill_buf()?.is_empty()
-            && let Some(decoder) = &mut self.decoder
+        while self.text.fill_buf()?.is_empty()
+            && let Some(transcoder) = &mut self.transcoder
         {
             let bytes = self.bytes.fill_buf()?;
-            let mut decoded = vec![0; 16 << 10];
-            let (result, read, written) = decoder.decode_to_utf8_without_replacement(bytes, &mut decoded, bytes.is_empty());
-            if matches!(result, DecoderResult::Malformed(..)) {
-                return Err(io::Error::other("this is truncated or damaged UTF-16; save it again as UTF-8"));
-            }
-            if bytes.is_empty() {
-                self.decoder = None;
-            }
-            self.bytes.consume(read);
-            decoded.truncate(written);
-            self.decoded = Cursor::new(decoded);
+            let length = bytes.len();
+            let text = if length == 0 {
+                transcoder.finish().inspect(|_| self.transcoder = None)
+            } else {
+                transcoder.push(bytes).map(Vec::from)
+            };
+            self.text = Cursor::new(text.map_err(io::Error::other)?);
+            self.bytes.consume(length);
         }
-        self.decoded.read(buffer)
+        self.text.read(buffer)
     }
 }

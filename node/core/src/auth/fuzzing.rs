@@ -23,8 +23,8 @@ fn trusted_keys() -> ([Signer; 4], Trust) {
     settings.kubernetes = Some(Issuer::new("kubernetes", "https://kubernetes", "kvfleet", jwks[2].clone()));
     settings.issuers = vec![Issuer::new("corp", "https://corp", "kvfleet", jwks[3].clone())];
 
-    let directory = std::env::temp_dir().join(format!("kvfleet-fuzz-{}", signers[0].key_id()));
-    std::fs::create_dir(&directory).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
     let settings = serde_json::to_string(&settings).unwrap();
     for (name, content) in [
         ("jwks.json", &jwks[0].to_string()),
@@ -33,8 +33,7 @@ fn trusted_keys() -> ([Signer; 4], Trust) {
     ] {
         std::fs::write(directory.join(name), content).unwrap();
     }
-    let files = Files::open(&directory.join("jwks.json"), &directory).unwrap();
-    std::fs::remove_dir_all(directory).unwrap();
+    let files = Files::open(&directory.join("jwks.json"), directory).unwrap();
     (signers, Trust::new("cluster".into(), &files, None))
 }
 

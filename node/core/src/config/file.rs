@@ -21,12 +21,7 @@ pub(super) fn read(path: &Path) -> Result<FileSettings, ConfigError> {
 
 pub(super) fn parse(text: &str) -> Result<FileSettings, String> {
     // An empty file, or one of comments only, sets nothing.
-    let value: serde_yaml::Value = serde_yaml::from_str(text).map_err(|error| format!("is not YAML: {}", yaml::describe(text, &error)))?;
-    if value.is_null() {
-        return Ok(FileSettings::default());
-    }
-    // Parse the text again rather than the value, so that errors include the line number.
-    yaml::parse(text)
+    yaml::parse(text).map(Option::unwrap_or_default)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ pub fn markdown() -> String {
          - A duration is numbers with the units `w`, `d`, `h`, `m`, `s` or `ms`, largest first: `1m30s`, `1.5h`, `7d`.\n\
          - A quantity is a whole number of bytes, or a number with a unit: `65536`, `64Ki`, `1.5Gi`.\n\
          - A boolean is `true` or `false`, `yes` or `no`, `on` or `off`, `1` or `0`, in any case. A bare `--flag` means `true`.\n\
-         - Files are UTF-8 or UTF-16, with or without a byte order mark.\n\
+         - Files are UTF-8, or UTF-16 with a byte order mark.\n\
          - The column *single-node* has the defaults with `--dev`, or with a `--name` but neither `--config` nor cluster settings.\n\n\
          | flag | variable | field | default | single-node | description |\n|---|---|---|---|---|---|\n",
     );

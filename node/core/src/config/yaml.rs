@@ -1,166 +1,123 @@
-//! Parses a YAML file that a person wrote: explains tabs, and resolves the merge key `<<`.
-//!
-//! serde_yaml merges only in a `Value`, which has lost the spelling of numbers: `prefix: 1.10` would become `1.1`, and grant access to
-//! other keys. So a document with `<<` is read into a tree that keeps the spelling, and the merged tree is parsed as text.
-
-use std::fmt::{self, Write};
+//! Parses a YAML file that a person wrote.
 
 use kvfleet_units::yaml::explain_tab;
-use serde::{
-    Deserialize, Deserializer,
-    de::{DeserializeOwned, DeserializeSeed, Error, MapAccess, SeqAccess, Visitor},
-};
-use serde_yaml::Value;
+use serde::de::DeserializeOwned;
+use serde_path_to_error::{Deserializer, Track};
+use serde_saphyr::{DuplicateKeyPolicy, Error, MergeKeyPolicy, Options, UserMessageFormatter};
 
-const MERGE_KEY: &str = "<<";
-
-/// Parses one document. An error names the field. It also names the line, unless the document has a merge key.
+/// Parses one document, and resolves the merge key `<<`. An error names the field and the line.
 pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
-    match serde_yaml::from_str::<Value>(text) {
-        Ok(value) if has_merge_key(&value) => parse_merged(text, &value),
-        Ok(_) => serde_yaml::from_str(text).map_err(|error| error.to_string()),
-        // `T` may accept what a `Value` does not, such as an integer above 64 bits in a text field.
-        Err(untyped) => serde_yaml::from_str(text).map_err(|typed| {
-            let is_cause = text.contains(MERGE_KEY) || tab_at(text, &untyped).is_some();
-            if is_cause { describe(text, &untyped) } else { typed.to_string() }
-        }),
-    }
-}
-
-/// Returns the message of a syntax error, with a remedy if the cause is a tab.
-pub(super) fn describe(text: &str, error: &serde_yaml::Error) -> String {
-    tab_at(text, error).unwrap_or_else(|| error.to_string())
-}
-
-fn tab_at(text: &str, error: &serde_yaml::Error) -> Option<String> {
-    explain_tab(text, error.location()?.line() as u64)
-}
-
-fn has_merge_key(value: &Value) -> bool {
-    match value {
-        Value::Mapping(fields) => fields.contains_key(MERGE_KEY) || fields.values().any(has_merge_key),
-        Value::Sequence(items) => items.iter().any(has_merge_key),
-        _ => false,
-    }
-}
-
-fn parse_merged<T: DeserializeOwned>(text: &str, value: &Value) -> Result<T, String> {
-    let merged = Merger(value).deserialize(serde_yaml::Deserializer::from_str(text));
-    let merged = merged.map_err(|error| error.to_string())?;
-
-    serde_yaml::from_str(&merged.to_string()).map_err(|error| {
-        // The position is in the merged text, which the user has not seen.
-        let message = error.to_string();
-        let without_position = message.rsplit_once(" at line ").map(|(start, _)| start.to_owned());
-        without_position.unwrap_or(message)
+    let mut track = Track::new();
+    let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options(text.len()), |yaml| {
+        T::deserialize(Deserializer::new(yaml, &mut track))
+    });
+    parsed.map_err(|error| {
+        let message = error.render_with_formatter(&UserMessageFormatter);
+        // The root is `.`, and a key that was not read is `?`.
+        let path = track.path().to_string();
+        let path = path.trim_end_matches(['.', '?']);
+        match &error {
+            _ if let Some(problem) = explain_no_break_space(text, &error) => problem,
+            Error::ExternalMessage { location, .. } => explain_tab(text, location.line()).unwrap_or(format!("is not YAML: {message}")),
+            _ if path.is_empty() => message,
+            _ => format!("{path}: {message}"),
+        }
     })
 }
 
-/// A document without aliases and merge keys. It is displayed as YAML in flow style.
-#[derive(PartialEq)]
-enum Node {
-    Text(String),
-    /// A number, a boolean or a null, as it was written.
-    Plain(String),
-    Sequence(Vec<Node>),
-    Mapping(Vec<(Node, Node)>),
+/// Text that was copied from a web page may have this character, which looks like the space that must follow a key.
+fn explain_no_break_space(text: &str, error: &Error) -> Option<String> {
+    let line = error.location()?.line();
+    let (_, content) = (1..).zip(text.lines()).find(|(number, _)| *number == line)?;
+    let problem = format!("line {line} has a no-break space (U+00A0) after a colon; replace it with a space");
+    content.contains(":\u{a0}").then_some(problem)
 }
 
-impl fmt::Display for Node {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Node::Plain(text) => out.write_str(text),
-            Node::Text(text) => {
-                out.write_char('"')?;
-                for character in text.chars() {
-                    if character.is_ascii_alphanumeric() {
-                        out.write_char(character)?;
-                    } else {
-                        write!(out, "\\U{:08x}", u32::from(character))?;
-                    }
-                }
-                out.write_char('"')
-            }
-            Node::Sequence(items) => {
-                out.write_char('[')?;
-                for item in items {
-                    match item {
-                        // Flow style has no empty item.
-                        Node::Plain(text) if text.is_empty() => out.write_str("~, ")?,
-                        _ => write!(out, "{item}, ")?,
-                    }
-                }
-                out.write_char(']')
-            }
-            Node::Mapping(fields) => {
-                out.write_char('{')?;
-                for (name, value) in fields {
-                    write!(out, "{name}: {value} , ")?;
-                }
-                out.write_char('}')
-            }
-        }
+/// With the `serde_yaml` preset, `no`, `010` and `1_000` are text.
+fn options(file_bytes: usize) -> Options {
+    // Thousands of tenants may merge one anchor, so the bound on what aliases expand to grows with the file.
+    let max_events = 1_000_000 + 100 * file_bytes;
+    serde_saphyr::serde_yaml! {
+        merge_keys: MergeKeyPolicy::Merge,
+        duplicate_keys: DuplicateKeyPolicy::Error,
+        // A snippet could quote a password.
+        with_snippet: false,
+        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: max_events },
+        budget: serde_saphyr::budget! {
+            max_events: max_events,
+            max_nodes: max_events,
+            max_aliases: max_events,
+            max_merge_keys: max_events,
+            enforce_alias_anchor_ratio: false,
+        },
     }
 }
 
-/// Reads a [`Node`]. The `Value` of the same text tells which type comes next, so that a scalar can be requested as a string.
-struct Merger<'a>(&'a Value);
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
 
-impl<'de> DeserializeSeed<'de> for Merger<'_> {
-    type Value = Node;
+    use serde::Deserialize;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Node, D::Error> {
-        match self.0 {
-            Value::String(_) => String::deserialize(deserializer).map(Node::Text),
-            Value::Null | Value::Bool(_) | Value::Number(_) => String::deserialize(deserializer).map(Node::Plain),
-            Value::Sequence(_) => deserializer.deserialize_seq(self),
-            Value::Mapping(_) => deserializer.deserialize_map(self),
-            Value::Tagged(_) => Err(D::Error::custom(
-                "a file with `<<` cannot have a tag; remove the `!`, or quote the value",
-            )),
-        }
-    }
-}
+    use super::*;
+    use crate::config::Scalar;
 
-impl<'de> Visitor<'de> for Merger<'_> {
-    type Value = Node;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a list or a mapping")
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Rule {
+        prefix: String,
+        size: Option<Scalar>,
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Node, A::Error> {
-        let mut items = Vec::new();
-        for item in self.0.as_sequence().into_iter().flatten() {
-            items.extend(access.next_element_seed(Merger(item))?);
+    #[test]
+    fn text_keeps_its_spelling_with_and_without_a_merge() {
+        for prefix in ["1.10", "007", "0x1F", "1e3", "no", "True", "null", "2030-01-01"] {
+            let rules: Vec<Rule> = parse(&format!("- &a {{prefix: {prefix}}}\n- {{<<: *a, size: 1}}")).unwrap();
+            assert_eq!([&rules[0].prefix, &rules[1].prefix], [prefix, prefix]);
         }
-        Ok(Node::Sequence(items))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Node, A::Error> {
-        let mut fields = Vec::new();
-        let mut sources = Vec::new();
-        for (name, value) in self.0.as_mapping().into_iter().flatten() {
-            match access.next_entry_seed(Merger(name), Merger(value))? {
-                Some((_, Node::Sequence(mappings))) if name == MERGE_KEY => sources = mappings,
-                Some((_, mapping)) if name == MERGE_KEY => sources.push(mapping),
-                field => fields.extend(field),
-            }
+    #[test]
+    fn scalar_is_not_read_by_the_rules_of_yaml_1_1() {
+        for text in ["no", "on", "y", "010", "1_000", "1:30"] {
+            assert_eq!(parse(text), Ok(Scalar(text.to_owned())));
         }
+    }
 
-        // The mapping's own fields win, and then those of the earlier source.
-        for source in sources {
-            let Node::Mapping(inherited) = source else {
-                return Err(A::Error::custom(
-                    "`<<` takes a mapping or a list of mappings, such as `<<: *anchor`",
-                ));
-            };
-            for (name, value) in inherited {
-                if fields.iter().all(|(existing, _)| *existing != name) {
-                    fields.push((name, value));
-                }
-            }
+    #[test]
+    fn own_field_wins_over_a_merge_and_the_earlier_source_over_the_later() {
+        let fields: BTreeMap<String, u8> = parse("{a: 1, <<: [{a: 2, b: 2}, {b: 3, c: 3, d: 3}], d: 1}").unwrap();
+        assert_eq!(fields.into_values().collect::<Vec<_>>(), [1, 2, 3, 1]);
+    }
+
+    #[test]
+    fn error_names_its_line_and_quotes_no_other() {
+        for (line, expected) in [
+            ("  prefix: b", "[0]: duplicate mapping key `prefix`"),
+            ("  szie: 1", "[0].szie: unknown field `szie`"),
+            ("  <<: {szie: 1}", "[0].szie: unknown field `szie`"),
+            ("  size: [1]", "[0].size: invalid type"),
+            ("  size:\u{a0}1", "no-break space"),
+            ("- prefix:\u{a0}a", "no-break space"),
+            ("\tsize: 1", "indented with a tab"),
+        ] {
+            let message = parse::<Vec<Rule>>(&format!("- prefix: secret\n\n{line}\n")).unwrap_err();
+            assert!(message.contains(expected) && message.contains("line 3"), "{message}");
+            assert!(!message.contains("secret"), "{message}");
         }
-        Ok(Node::Mapping(fields))
+    }
+
+    #[test]
+    fn thousands_of_entries_may_merge_one_anchor() {
+        let rules: Vec<Rule> = parse(&format!("- &a {{prefix: a, size: 1}}\n{}", "- <<: *a\n".repeat(11_000))).unwrap();
+        assert_eq!(rules.len(), 11_001);
+        assert!(rules.iter().all(|rule| rule.prefix == "a" && rule.size.is_some()));
+    }
+
+    #[test]
+    fn expansion_of_aliases_is_bounded() {
+        let text = format!("- &a [{}]\n{}", "0,".repeat(2_000), "- *a\n".repeat(2_000));
+        let message = parse::<Vec<Vec<u8>>>(&text).map(drop).unwrap_err();
+        assert!(message.contains("too large or too complex"), "{message}");
     }
 }

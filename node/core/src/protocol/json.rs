@@ -5,7 +5,7 @@ mod encoding;
 mod object;
 
 pub use embed::{OneLine, embeds_verbatim, is_interoperable, to_line};
-pub(crate) use encoding::{Transcoder, strip_bom, to_utf8};
+pub(crate) use encoding::{explain_encoding, strip_bom, to_utf8};
 use kvfleet_api::Code;
 pub(crate) use object::{Object, ObjectDeserializer};
 use serde::Deserialize;
@@ -48,10 +48,7 @@ fn parse_with<'b, T: Deserialize<'b>>(
 ) -> Result<T, Failure> {
     let mut deserializer = serde_json::Deserializer::from_slice(body);
     let reject = |(message, pointer): (String, String)| {
-        let failure = match std::str::from_utf8(body) {
-            Ok(_) => Failure::new(Code::InvalidBody, format!("invalid request body: {message}")),
-            Err(error) => encoding::not_utf8(error.valid_up_to()),
-        };
+        let failure = explain_encoding(body).unwrap_or_else(|| Failure::new(Code::InvalidBody, format!("invalid request body: {message}")));
         failure.pointer(pointer)
     };
     let value = serde_path_to_error::deserialize(ObjectDeserializer(&mut deserializer))

@@ -11,10 +11,7 @@ use reqwest::{
     Body, RequestBuilder, StatusCode,
     header::{ACCEPT, HOST, USER_AGENT},
 };
-use rustls::{
-    CertificateError, RootCertStore,
-    pki_types::{CertificateDer, pem::PemObject},
-};
+use rustls::{CertificateError, RootCertStore};
 
 use crate::runtime::http_client::{self, find_cause};
 
@@ -29,7 +26,7 @@ pub enum HttpsError {
     NotHttps,
     #[error("its host is not allowed: add it to the chart's oidc.allowedHosts, with its port unless that is 443, or set the issuer's jwks")]
     HostNotAllowed,
-    #[error("caBundle holds no usable certificate: give PEM text with `-----BEGIN CERTIFICATE-----` blocks")]
+    #[error("caBundle holds no usable certificate, or a damaged one: give PEM text with `-----BEGIN CERTIFICATE-----` blocks")]
     CaBundle,
     #[error("the connection failed ({0}): check the host name, and the NetworkPolicies of the operator")]
     Connect(io::ErrorKind),
@@ -60,10 +57,10 @@ impl<'a> HttpsClient<'a> {
     pub fn new(ca_bundle: Option<&str>, allowed_hosts: &'a [String]) -> Result<Self, HttpsError> {
         let mut roots = RootCertStore::empty();
         match ca_bundle {
-            Some(pem) => {
-                // Editors and YAML add byte order marks and indentation, which the parser rejects.
-                let lines: Vec<_> = pem.lines().map(|line| line.trim_start_matches('\u{feff}').trim()).collect();
-                roots.add_parsable_certificates(CertificateDer::pem_slice_iter(lines.join("\n").as_bytes()).map_while(Result::ok))
+            Some(bundle) => {
+                let blocks = pem::parse_many(bundle).map_err(|_| HttpsError::CaBundle)?;
+                let certificates = blocks.iter().filter(|block| block.tag() == "CERTIFICATE");
+                roots.add_parsable_certificates(certificates.map(|block| block.contents().into()))
             }
             None => roots.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned()),
         };

@@ -1,63 +1,32 @@
-//! The body of a scrape. Consecutive series differ in a few bytes, so only those are held until the client has read them.
+//! The body of a scrape. It has several series for each Tenant, so it is held in LZ4 blocks until the client has read it.
 
 use std::{
     collections::VecDeque,
-    convert::Infallible,
     fmt,
     pin::Pin,
     task::{Context, Poll},
 };
 
 use hyper::body::{Body, Bytes, Frame, SizeHint};
+use lz4_flex::block::{DecompressError, compress_prepend_size, decompress_size_prepended};
 
-const CHUNK_BYTES: usize = 16 << 10;
+const BLOCK_BYTES: usize = 32 << 10;
 
-/// Text of complete lines.
 #[derive(Default)]
 pub struct Scrape {
-    /// For each line: the lengths of the prefix and the suffix that it shares with the previous one, the bytes between them, and a newline.
-    encoded: VecDeque<u8>,
-    unfinished: Vec<u8>,
-    last_written: Vec<u8>,
-    last_read: Vec<u8>,
+    blocks: VecDeque<Box<[u8]>>,
+    /// The text after the last block.
+    tail: Vec<u8>,
     unread_bytes: usize,
-}
-
-impl Scrape {
-    fn end_line(&mut self) {
-        let line = &self.unfinished;
-        let last = &self.last_written;
-        let prefix = common_length(line.iter().zip(last));
-        let rest = line.iter().skip(prefix.into());
-        let suffix = common_length(rest.clone().rev().zip(last.iter().skip(prefix.into()).rev()));
-        let between = rest.len() - usize::from(suffix);
-        self.encoded.extend([prefix, suffix].iter().chain(rest.take(between)).chain(b"\n"));
-        self.unread_bytes += line.len() + 1;
-        std::mem::swap(&mut self.unfinished, &mut self.last_written);
-        self.unfinished.clear();
-    }
-
-    fn next_line(&mut self) -> Option<&[u8]> {
-        let prefix = self.encoded.pop_front()?;
-        let suffix = self.encoded.pop_front()?;
-        let between = std::iter::from_fn(|| self.encoded.pop_front().filter(|byte| *byte != b'\n'));
-        let changed = usize::from(prefix)..self.last_read.len() - usize::from(suffix);
-        self.last_read.splice(changed, between);
-        Some(&self.last_read)
-    }
-}
-
-fn common_length<'a>(pairs: impl Iterator<Item = (&'a u8, &'a u8)>) -> u8 {
-    u8::try_from(pairs.take_while(|(one, other)| one == other).count()).unwrap_or(u8::MAX)
 }
 
 impl fmt::Write for Scrape {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        for byte in text.bytes() {
-            match byte {
-                b'\n' => self.end_line(),
-                _ => self.unfinished.push(byte),
-            }
+        self.tail.extend_from_slice(text.as_bytes());
+        self.unread_bytes += text.len();
+        if self.tail.len() >= BLOCK_BYTES {
+            self.blocks.push_back(compress_prepend_size(&self.tail).as_slice().into());
+            self.tail.clear();
         }
         Ok(())
     }
@@ -65,16 +34,13 @@ impl fmt::Write for Scrape {
 
 impl Body for Scrape {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = DecompressError;
 
-    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let mut chunk = Vec::new();
-        while chunk.len() < CHUNK_BYTES
-            && let Some(line) = self.next_line()
-        {
-            chunk.extend_from_slice(line);
-            chunk.push(b'\n');
-        }
+    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, DecompressError>>> {
+        let chunk = match self.blocks.pop_front() {
+            Some(block) => decompress_size_prepended(&block)?,
+            None => std::mem::take(&mut self.tail),
+        };
         self.unread_bytes -= chunk.len();
         Poll::Ready((!chunk.is_empty()).then(|| Ok(Frame::data(chunk.into()))))
     }
@@ -94,21 +60,16 @@ mod tests {
 
     #[tokio::test]
     async fn text_is_unchanged_and_series_take_little_memory() {
-        let series: Vec<_> = (0..1_000)
+        let series: Vec<_> = (0..10_000)
             .map(|number| format!("used_bytes{{namespace=\"apps\",name=\"t{number}\"}} 0\n"))
             .collect();
-        let mut rng = fastrand::Rng::with_seed(1);
-        let noise: String = (0..10_000).map(|_| ['a', 'é', 'è', '\n'][rng.usize(..4)]).collect();
-        let parts = [
-            series.concat(),
-            noise,
-            [600, 700, 300, 300].map(|length| "a".repeat(length) + "\n").concat(),
-        ];
+        let text = series.concat();
         let mut scrape = Scrape::default();
-        scrape.write_str(&parts[0]).unwrap();
-        assert!(scrape.encoded.len() < parts[0].len() / 8);
-        write!(scrape, "{}{}", parts[1], parts[2]).unwrap();
-        assert_eq!(scrape.size_hint().exact(), Some(parts.concat().len() as u64));
-        assert_eq!(scrape.collect().await.unwrap().to_bytes(), parts.concat());
+        series.iter().try_for_each(|line| scrape.write_str(line)).unwrap();
+
+        let block_bytes: usize = scrape.blocks.iter().map(|block| block.len()).sum();
+        assert!(block_bytes < text.len() / 8 && scrape.tail.len() < BLOCK_BYTES, "{block_bytes}");
+        assert_eq!(scrape.size_hint().exact(), Some(text.len() as u64));
+        assert_eq!(scrape.collect().await.unwrap().to_bytes(), text);
     }
 }

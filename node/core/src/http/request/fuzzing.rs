@@ -273,7 +273,7 @@ fn lines(bytes: &[u8]) {
         .chunks(usize::from(*part) + 1)
         .map(|part| Ok::<_, std::io::Error>(Bytes::copy_from_slice(part)))
         .collect();
-    let mut transcoder = json::Transcoder::default();
+    let mut transcoder = kvfleet_units::encoding::Transcoder::default();
     let start = transcoder.push(bytes);
     let Ok(end) = transcoder.finish() else { return };
     let Ok(start) = start else { return };

@@ -100,9 +100,8 @@ pub(in crate::http) fn check(kind: Kind, value: &[u8]) -> Result<(), Failure> {
     })?;
     if kind == Kind::Json {
         let not_json = |error| {
-            reject(format!(
-                "the value is not valid JSON: {error}; send it with KV-Kind: string, or correct it"
-            ))
+            let detail = format!("the value is not valid JSON: {error}; send it with KV-Kind: string, or correct it");
+            crate::protocol::json::explain_encoding(value).map_or_else(|| reject(detail), |failure| failure.pointer(""))
         };
         serde_json::from_str::<IgnoredAny>(text).map_err(not_json)?;
         if is_too_deep(value) {

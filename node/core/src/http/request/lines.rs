@@ -1,6 +1,7 @@
 //! Reads a request body of any length line by line, as it arrives.
 
 use bytes::{Bytes, BytesMut};
+use kvfleet_units::encoding::Transcoder;
 use tokio::time::{Duration, Instant};
 
 use super::{
@@ -9,11 +10,7 @@ use super::{
     coding::Coding,
     decoder::Decoder,
 };
-use crate::{
-    app::TenantMemory,
-    limits::fair_share::Share,
-    protocol::{json::Transcoder, problem::Failure},
-};
+use crate::{app::TenantMemory, limits::fair_share::Share, protocol::problem::Failure};
 
 /// The usual timeout for each chunk, and a total that suffices for the import of a large tenant.
 const TIMEOUTS: BodyTimeouts = BodyTimeouts {

@@ -6,7 +6,7 @@ use serde::{Deserialize, de::IgnoredAny};
 
 use crate::{
     http::request::{headers, kind, lines::LineReader, reject},
-    protocol::problem::Failure,
+    protocol::{json, problem::Failure},
 };
 
 /// Media types that tools use for one JSON document per line.
@@ -110,6 +110,10 @@ pub(super) fn check_media_type(headers: &HeaderMap) -> Result<(), Failure> {
 
 /// Explains a line that did not parse. Returns `None` if the parser's own message is better. May read ahead.
 pub(super) async fn explain(line: &[u8], lines: &mut LineReader<'_>) -> Option<Failure> {
+    if json::explain_encoding(line).is_some() {
+        return None;
+    }
+
     let line = line.trim_ascii();
     let is_complete = serde_json::from_slice::<IgnoredAny>(line).is_ok();
     let following: &[u8] = if is_complete { &[] } else { lines.peek(SAMPLE_BYTES).await };
@@ -142,7 +146,7 @@ fn detect_document(line: &[u8], following: &[u8]) -> Option<Format> {
 
 fn detect_line(line: &[u8], following: &[u8]) -> Option<Format> {
     if !line.starts_with(b"{") {
-        let has_columns = !line.contains(&0) && line.iter().any(|byte| b",;\t".contains(byte));
+        let has_columns = line.iter().any(|byte| b",;\t".contains(byte));
         return Some(if has_columns || line.starts_with(b"sep=") {
             Format::Csv
         } else {

@@ -86,7 +86,7 @@ fuzz: ## fuzz each parser for SECONDS=2, or 5 with SIZE=full (PARSERS='patch cur
 	@dev/preflight rust fuzz
 	@tests/fuzz/run $(or $(SECONDS),$(call if_quick,2),5) $(PARSERS)
 integration: ## test the operator against a temporary Kubernetes API server
-	@dev/preflight rust python api interop
+	@dev/preflight rust python go api interop
 	@dev/cluster/build helm kubectl kube-apiserver kube-controller-manager etcd
 	$(TEST) --quiet $(call select,$(INTEGRATION_PROGRAMS)) --no-run
 	@dev/steps --keep-going test-fleet+test-api,test-manifests+test-access
@@ -181,7 +181,7 @@ test-cli-kind: programs ## test kubectl kv and its documented examples on kind
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
 	@dev/cluster/run dev/pytest cli/tests/kind $(PYTHON_TIER)
 
-test-compat-members: programs ## build the programs of 0.5.0, and test the repair of its wrong digests and the restores that it has committed
+test-compat-members: programs ## build the programs of 0.5.0 to 0.7.0, and test this version beside them and on their wrong digests and restores
 	dev/pytest tests/compat/members
 
 test-image: ## test the node image without Kubernetes, started as in docs/getting-started/install.md

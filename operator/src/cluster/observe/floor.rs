@@ -68,7 +68,7 @@ pub fn level_below(observed: &Observed) -> Option<u32> {
     if recorded.is_none() && of_image.is_none() && !reports(observed).any(stays_below) {
         return None;
     }
-    if reports(observed).any(MemberReport::predates_feature_levels) {
+    if reports(observed).any(|report| report.supported_levels.highest == 0) {
         return Some(LEVEL_OF_0_1);
     }
     // A quarantined member reports only the levels that it supports.

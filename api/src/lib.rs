@@ -52,14 +52,8 @@ pub mod header {
     pub const METADATA_OMITTED: &str = "kv-metadata-omitted";
 }
 
-/// The ports of a member, as used by the chart, the Services and the network policy.
+/// The ports that apply if a member's address has none.
 pub mod port {
-    /// REST.
-    pub const DATA: u16 = 8080;
-    /// `/livez`, `/readyz`, `/startupz`.
-    pub const HEALTH: u16 = 8081;
-    /// `/metrics`.
-    pub const METRICS: u16 = 9090;
     /// Admin, mTLS.
     pub const ADMIN: u16 = 9443;
     /// Raft and forwarding, mTLS.

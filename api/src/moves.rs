@@ -22,8 +22,6 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum number of consecutive loads that may be in flight.
 pub const LOAD_WINDOW: u64 = 64;
-/// The usual duration of a freeze, in milliseconds.
-pub const FREEZE_MS: u64 = 3_000;
 /// The longest duration of a freeze, in milliseconds.
 pub const MAX_FREEZE_MS: u64 = 60_000;
 

@@ -30,16 +30,6 @@ pub enum CallError {
     Refused { target: u64, refusal: PeerRefusal },
 }
 
-impl CallError {
-    /// Checks whether it is certain that the peer did not act on the request.
-    pub fn had_no_effect(&self) -> bool {
-        match self {
-            CallError::Unreachable { .. } | CallError::OtherShard { .. } | CallError::Refused { .. } => true,
-            CallError::Disconnected { .. } | CallError::TimedOut { .. } => false,
-        }
-    }
-}
-
 /// The reason that a member refused a request without acting on it. The variant names appear in a golden file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PeerRefusal {

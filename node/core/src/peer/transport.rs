@@ -222,7 +222,7 @@ impl Transport {
         decode_info(peer.id, body)
     }
 
-    /// Sends a request and waits for the response. After an error, [`CallError::had_no_effect`] shows whether the peer may have acted.
+    /// Sends a request and waits for the response. The variant of a [`CallError`] shows whether the peer may have acted.
     pub async fn call(
         &self,
         peer: &PeerAddress,

@@ -52,7 +52,7 @@ async fn unknown_frames_are_refused_without_closing_the_connection() {
     let peer = address_of(&member, LOCAL);
     let call = client.call(&peer, Lane::Calls, RpcMethod::Unknown(200), Bytes::new(), deadline());
     let error = call.await.unwrap_err();
-    assert!(error.had_no_effect());
+    assert!(matches!(error, CallError::Refused { .. }), "{error:?}");
     let expected = "member 17 refused: the peer's version does not support this call: upgrade it";
     assert_eq!(error.to_string(), expected);
 }

@@ -30,7 +30,7 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 /// The tenant's limits, the token's rights, and the options that change records.
 pub struct Rules {
     pub limits: TenantLimits,
-    /// Empty if the member does not report permissions.
+    /// Empty for an admin, who may write every key.
     writable_prefixes: Vec<String>,
     renaming: Renaming,
     ttl: Option<u64>,
@@ -108,7 +108,7 @@ impl Rules {
                 "it accepts no writes; set its spec.access to ReadWrite, and its KvCluster's spec.maintenance.readOnly to false",
             ));
         }
-        if writable_prefixes.is_empty() && !permissions.rules.is_empty() && !permissions.admin {
+        if writable_prefixes.is_empty() && !permissions.admin {
             return Err(Error::new(
                 ErrorKind::Denied,
                 "the token may only read; use one with the scope `write`",

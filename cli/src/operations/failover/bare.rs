@@ -135,7 +135,6 @@ fn obstacle(reports: &AdminReports, member: &MemberInfo) -> Option<&'static str>
         // The primary takes a moment to notice a dead member, and a transfer to one costs an election.
         Some("has not responded on an --admin address")
     } else {
-        // A primary that does not report `lag_bytes` does not report `caught_up` either.
-        (member.lag_bytes.is_some() && !member.caught_up).then_some("is behind or unreachable")
+        (!member.caught_up).then_some("is behind or unreachable")
     }
 }

@@ -86,9 +86,6 @@ pub fn run(launcher: &Launcher, options: &ZoneOptions) -> Result<()> {
     if options.variants.len() > 1 {
         results.variants = options.variants.iter().map(|variant| variant.title.clone()).collect();
     }
-    let lacks_tenant =
-        |run: &mut Run| run.case == Case::LeaderGets && !testbeds.get(&testbed_key(*run)).is_some_and(Testbed::has_lease_tenant);
-    let skipped: Vec<_> = runs.extract_if(.., lacks_tenant).collect();
 
     for round in 1..=options.rounds {
         results.floors.push(Floor::measure(&directory)?);
@@ -107,12 +104,6 @@ pub fn run(launcher: &Launcher, options: &ZoneOptions) -> Result<()> {
     }
 
     println!("{}", results.render());
-    for run in skipped {
-        println!(
-            "\nSkipped, because this kvnode has no `consistency` for tenants: {}",
-            results.title(run)
-        );
-    }
     Ok(())
 }
 

@@ -43,39 +43,29 @@ pub struct Testbed {
     cluster: Cluster,
     /// The address for clients of each member. For Redis, only that of the primary.
     addresses: Vec<SocketAddr>,
-    /// Token of [`LEASE_TENANT`], if it exists.
+    /// Token of [`LEASE_TENANT`], which only kvfleet has.
     lease_token: Option<String>,
 }
 
 impl Testbed {
-    /// Starts a `kvnode` that does not know `consistency: leader` without such a tenant.
     pub fn kvfleet(launcher: &Launcher, variant: &Variant) -> Result<Testbed> {
         let launcher = Launcher {
             kvnode: variant.kvnode.clone().or_else(|| launcher.kvnode.clone()),
             ..launcher.clone()
         };
-        let start = |more: &str| {
-            let mut local = launcher.build_kvfleet(MEMBERS, TenantKind::Store, more)?;
-            for member in &mut local.members {
-                member.env.extend(variant.env.iter().cloned());
-            }
-            kvfleet::start_with_redis(local)
-        };
-
-        let (cluster, lease_token) = match start(&(TenantKind::Store.to_yaml(LEASE_TENANT) + "  consistency: leader\n")) {
-            Ok((mut cluster, group)) => {
-                let token = kvfleet::wait_for_limit(&mut cluster, &group, LEASE_TENANT, "\"consistency\":\"leader\"")?;
-                (cluster, Some(token))
-            }
-            Err(error) if format!("{error:#}").contains("unknown field `consistency`") => (start("")?.0, None),
-            Err(error) => return Err(error),
-        };
+        let lease_tenant = TenantKind::Store.to_yaml(LEASE_TENANT) + "  consistency: leader\n";
+        let mut local = launcher.build_kvfleet(MEMBERS, TenantKind::Store, &lease_tenant)?;
+        for member in &mut local.members {
+            member.env.extend(variant.env.iter().cloned());
+        }
+        let (mut cluster, group) = kvfleet::start_with_redis(local)?;
+        let lease_token = kvfleet::wait_for_limit(&mut cluster, &group, LEASE_TENANT, "\"consistency\":\"leader\"")?;
 
         let addresses = cluster.data_ports.iter().map(|port| (cluster.address.ip(), *port).into()).collect();
         let testbed = Testbed {
             cluster,
             addresses,
-            lease_token,
+            lease_token: Some(lease_token),
         };
         // A new cluster refuses Redis commands until it has raised its feature level.
         let address = kvfleet::leader_address(&testbed.cluster, Port::Redis);
@@ -83,9 +73,7 @@ impl Testbed {
         wait::blocking(wait::TIMEOUT, || load::probe(address, set.clone()).then_some(())).context("the Redis port accepts no SET")?;
 
         testbed.fill(Interface::Rest, Case::Gets)?;
-        if testbed.has_lease_tenant() {
-            testbed.fill(Interface::Rest, Case::LeaderGets)?;
-        }
+        testbed.fill(Interface::Rest, Case::LeaderGets)?;
         Ok(testbed)
     }
 
@@ -107,10 +95,6 @@ impl Testbed {
             cluster,
             lease_token: None,
         })
-    }
-
-    pub fn has_lease_tenant(&self) -> bool {
-        self.lease_token.is_some()
     }
 
     /// Writes the records that `case` reads.

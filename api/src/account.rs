@@ -2,7 +2,7 @@
 //!
 //! `Debug` omits passwords and tokens.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
 use crate::access::Permissions;
 
@@ -235,4 +235,31 @@ pub struct Listing<T> {
     /// The `cursor` parameter for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
+}
+
+/// Response of `GET /api/v1/whoami`: the identity and the permissions of a credential.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Whoami {
+    /// The cluster id.
+    pub cluster: String,
+    /// The tenant's name.
+    pub tenant: String,
+    /// The scopes that apply to all keys: `read`, `write`.
+    pub scope: Vec<String>,
+    /// The token's expiry time in RFC 3339. `None` for a tenant's own token.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub expires_at: Option<String>,
+    /// `tenant`, `grant:NAME`, `token:ID` or `user:NAME`. Several matching grants are separated by commas.
+    pub subject: String,
+    /// The permissions.
+    #[serde(flatten, serialize_with = "serialize_with_defaults")]
+    pub permissions: Permissions,
+}
+
+/// Writes both fields, because the response of `whoami` also has `"admin":false` and `"rules":[]`.
+fn serialize_with_defaults<S: Serializer>(permissions: &Permissions, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut map = serializer.serialize_map(None)?;
+    map.serialize_entry("admin", &permissions.admin)?;
+    map.serialize_entry("rules", &permissions.rules)?;
+    map.end()
 }

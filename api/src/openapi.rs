@@ -521,10 +521,7 @@ mod tests {
 
     #[test]
     fn account_examples_match_the_wire_types() {
-        use crate::{
-            account::{AuditEntry, CreatedToken, Listing, Login, SessionTokens, TokenInfo, UserInfo},
-            token::Whoami,
-        };
+        use crate::account::{AuditEntry, CreatedToken, Listing, Login, SessionTokens, TokenInfo, UserInfo, Whoami};
 
         fn check<T: serde::Serialize + serde::de::DeserializeOwned>(schema: &str) {
             let parsed: T = serde_json::from_value(example(schema)).unwrap();

@@ -1,9 +1,7 @@
 //! Token claims and keys. A token is a JWT (RFC 7519) signed with Ed25519 (`alg: EdDSA`, RFC 8037). The operator signs tokens, and every
 //! member verifies them with the public keys of a JWK set (RFC 7517).
 
-use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
-
-use crate::access::Permissions;
+use serde::{Deserialize, Serialize};
 
 /// The header of a token. Fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,33 +41,6 @@ pub struct Claims {
 
 fn is_first_shard(shard: &u32) -> bool {
     *shard == 0
-}
-
-/// Response of `GET /api/v1/whoami`: the identity and the permissions of a credential.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Whoami {
-    /// The cluster id.
-    pub cluster: String,
-    /// The tenant's name.
-    pub tenant: String,
-    /// The scopes that apply to all keys: `read`, `write`.
-    pub scope: Vec<String>,
-    /// The token's expiry time in RFC 3339. `None` for a tenant's own token.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub expires_at: Option<String>,
-    /// `tenant`, `grant:NAME`, `token:ID` or `user:NAME`. Several matching grants are separated by commas.
-    pub subject: String,
-    /// The permissions.
-    #[serde(flatten, serialize_with = "serialize_with_defaults")]
-    pub permissions: Permissions,
-}
-
-/// Writes both fields, because the response of `whoami` also has `"admin":false` and `"rules":[]`.
-fn serialize_with_defaults<S: Serializer>(permissions: &Permissions, serializer: S) -> Result<S::Ok, S::Error> {
-    let mut map = serializer.serialize_map(None)?;
-    map.serialize_entry("admin", &permissions.admin)?;
-    map.serialize_entry("rules", &permissions.rules)?;
-    map.end()
 }
 
 /// The claims of a join token, which admits one new member to a group. Fields are serialized in this order.

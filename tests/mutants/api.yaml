@@ -1,6 +1,6 @@
 name: tenant-token-of-any-generation-overlaps
 proves: only the previous generation is accepted during an overlap
-file: api/src/tenant.rs
+file: api/src/tenant/config.rs
 find: |2-
   Some(1) => self.previous
 replace: |2-

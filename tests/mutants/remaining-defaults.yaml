@@ -150,4 +150,4 @@ file: node/core/src/data_dir/permissions.rs
 find: "        Mode::RWXO\n"
 replace: "        GROUP_AND_OTHERS\n"
 prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/rest/test_safe_defaults.py, -k, fs_group]
+check: [dev/pytest, tests/rest/test_safe_defaults.py, -k, existing_data_directory_becomes_private]

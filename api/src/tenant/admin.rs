@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{TenantConfig, TenantOptions, TenantState, Used, Weight};
+use super::{
+    config::{TenantConfig, TenantOptions, TenantState, Used},
+    weight::Weight,
+};
 use crate::{
     access::{GrantClaims, Holder, TenantAccess},
     moves::{Departure, Origin},

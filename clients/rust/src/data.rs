@@ -46,10 +46,9 @@ pub use counters::{AddOptions, CounterValue};
 pub use error::Error;
 pub use kvfleet_api::{
     access::{Permissions, Rule, Scope},
-    account::{AuditEntry, CreatedToken, Listing, NewToken, NewUser, Secret, TokenInfo, UserInfo, UserUpdate},
+    account::{AuditEntry, CreatedToken, Listing, NewToken, NewUser, Secret, TokenInfo, UserInfo, UserUpdate, Whoami},
     batch::{BatchResponse, OperationResult, TransactionResponse},
     record::{Ack, Consistency},
-    token::Whoami,
     usage::Usage,
 };
 pub use lists::{ChangedList, ListOptions};

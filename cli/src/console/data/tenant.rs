@@ -3,8 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::{
-    account::{AuditEntry, Listing, TokenInfo, UserInfo},
-    token::Whoami,
+    account::{AuditEntry, Listing, TokenInfo, UserInfo, Whoami},
     usage::Usage,
 };
 use kvfleet_client::data::{self, Client, PageOptions};

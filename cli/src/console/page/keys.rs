@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kvfleet_api::{access::Scope, token::Whoami};
+use kvfleet_api::{access::Scope, account::Whoami};
 use maud::{Markup, html};
 
 use super::{largest, record};

@@ -1,6 +1,6 @@
 //! Queries for a tenant's usage and for the identity of its token.
 
-use kvfleet_api::{path, token::Whoami, usage::Usage};
+use kvfleet_api::{account::Whoami, path, usage::Usage};
 use reqwest::{Method, header::ACCEPT};
 
 use super::{

@@ -1,17 +1,13 @@
 //! Permissions and grants as the state stores them, and their conversion from and to the types of the API.
 
 use bytes::Bytes;
-use kvfleet_api::{
-    access::{self as api, PasswordHmac},
-    tenant::{TenantOptions, TenantReport, Weight},
-};
+use kvfleet_api::access::{self as api, PasswordHmac};
 
 use super::codec::{
     DecodeError,
     fields::{Message, Output},
     numbered::{choice, message, numbers},
 };
-use super::tenants::TenantStatus;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -139,26 +135,6 @@ impl TenantAccess {
     /// Whether the tenant's own token is accepted if it was issued at this time, in Unix seconds.
     pub fn accepts_own_token(&self, issued_at: u64) -> bool {
         !self.own_token_revoked && issued_at >= self.own_token_since.unwrap_or(0)
-    }
-
-    /// Returns the report of a tenant that has these credentials, the default options and no move.
-    pub(super) fn report(&self, status: TenantStatus, weight: Weight) -> TenantReport {
-        TenantReport {
-            name: status.name,
-            id: status.id,
-            state: status.state,
-            revision: status.revision,
-            config: status.config,
-            credential_issued_at: status.credential_issued_at,
-            usage: status.usage,
-            access: self.into(),
-            grant_revisions: self.grants.iter().map(|grant| (grant.name.clone(), grant.revision)).collect(),
-            own_token_since: self.own_token_since,
-            weight,
-            options: TenantOptions::default(),
-            origin: None,
-            departure: None,
-        }
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use kvfleet_api::{
     moves::{Departure, Freeze, Left, Origin},
-    tenant::{TenantConfig, TenantOptions, TenantState, Weight},
+    tenant::{TenantConfig, TenantOptions, TenantReport, TenantState, Weight},
     usage::Used,
 };
 use kvfleet_collections::event::EventFlags;
@@ -51,7 +51,7 @@ impl Field for EventFlags {
 }
 
 /// A tenant's configuration and usage, as a leader sends them in a response. The fields are those of a
-/// [`TenantReport`](kvfleet_api::tenant::TenantReport).
+/// [`TenantReport`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TenantStatus {
     pub name: String,
@@ -61,6 +61,28 @@ pub struct TenantStatus {
     pub config: TenantConfig,
     pub credential_issued_at: u64,
     pub usage: Used,
+}
+
+impl TenantStatus {
+    /// Returns the report of a tenant that has the default options and no move.
+    pub(super) fn into_report(self, access: &TenantAccess, weight: Weight) -> TenantReport {
+        TenantReport {
+            name: self.name,
+            id: self.id,
+            state: self.state,
+            revision: self.revision,
+            config: self.config,
+            credential_issued_at: self.credential_issued_at,
+            usage: self.usage,
+            access: access.into(),
+            grant_revisions: access.grants.iter().map(|grant| (grant.name.clone(), grant.revision)).collect(),
+            own_token_since: access.own_token_since,
+            weight,
+            options: TenantOptions::default(),
+            origin: None,
+            departure: None,
+        }
+    }
 }
 
 message!(TenantStatus { 1 = name, 2 = id, 3 = state, 4 = revision, 5 = config, 6 = credential_issued_at, 7 = usage });

@@ -246,7 +246,7 @@ impl View {
     }
 
     fn report(&self, tenant: &Tenant) -> TenantReport {
-        let mut report = tenant.access.report(self.status(tenant), tenant.weight);
+        let mut report = self.status(tenant).into_report(&tenant.access, tenant.weight);
         report.options = tenant.options;
         report.origin = tenant.origin;
         report.departure = tenant.departure.clone();

@@ -1,7 +1,7 @@
 //! `GET /api/v1/whoami`: validates the token, and returns its cluster, tenant, subject, permissions and expiry.
 
 use axum::response::Response;
-use kvfleet_api::token::Whoami;
+use kvfleet_api::account::Whoami;
 
 use crate::{
     app::{Action, Keys, Verb},

@@ -127,7 +127,7 @@ impl Response {
     /// Returns the tenant that the response describes, or `None` for any other response.
     pub fn tenant_report(&self) -> Option<TenantReport> {
         match self {
-            Response::Tenant(status) => Some(TenantAccess::default().report(TenantStatus::clone(status), Weight::DEFAULT)),
+            Response::Tenant(status) => Some(TenantStatus::clone(status).into_report(&TenantAccess::default(), Weight::DEFAULT)),
             Response::TenantWithAccess {
                 status,
                 access,
@@ -136,7 +136,7 @@ impl Response {
                 origin,
                 departure,
             } => {
-                let mut report = access.report(TenantStatus::clone(status), *weight);
+                let mut report = TenantStatus::clone(status).into_report(access, *weight);
                 report.options = *options;
                 report.origin = origin.as_deref().copied();
                 report.departure = departure.as_deref().cloned();

@@ -34,8 +34,9 @@ impl Level {
     /// Tells the user how members of earlier releases reach the floor. The first way keeps the data of every group, also on a RAM disk.
     pub fn floor_remedy() -> String {
         format!(
-            "run release {} on every member, restarting one at a time, and remove holdLevel, --hold-level and --max-level until the shard \
-             is at level {}. If the data directories survive a restart, you can instead stop all members and start them with this release",
+            "run release {} on every member, restarting one at a time and beginning with those that are not ready. Remove holdLevel, \
+             --hold-level and --max-level until the shard is at level {}. If the data directories survive a restart, you can instead stop \
+             all members and start them with this release",
             Level::FLOOR_RELEASE,
             Level::FLOOR
         )

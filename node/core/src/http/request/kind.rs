@@ -95,7 +95,7 @@ pub(in crate::http) fn check(kind: Kind, value: &[u8]) -> Result<(), Failure> {
     let text = std::str::from_utf8(value).map_err(|error| {
         let offset = error.valid_up_to();
         reject(format!(
-            "the value is not UTF-8 (byte {offset}); send it with KV-Kind: bytes, or convert it"
+            "the value is not UTF-8 (byte {offset}); convert text to UTF-8, or send binary data with KV-Kind: bytes"
         ))
     })?;
     if kind == Kind::Json {

@@ -9,7 +9,7 @@ name: pages-are-checked-at-level-8
 proves: a member applies an entry of level 8 as release 0.5.0 does
 file: node/state/src/state/operation/key_slot.rs
 find: ">= Level::CHECKED_PAGES"
-replace: ">= Level::PAGES"
+replace: ">= Level(8)"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "wrong_header"]
 ---
 name: the-redis-port-trusts-a-header

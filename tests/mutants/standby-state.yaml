@@ -114,5 +114,5 @@ name: rounds-are-queued-below-their-level
 proves: members of release 0.5.0 compute the same rows
 file: node/state/src/state/transfers/queue.rs
 find: "level >= Level::QUEUED_ROUNDS"
-replace: "level >= Level::STANDBY"
+replace: "level >= Level(8)"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::transfers::queue"]

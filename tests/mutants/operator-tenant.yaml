@@ -68,7 +68,7 @@ name: every-edit-of-a-cluster-rewrites-tenants
 proves: an edit of a KvCluster that affects no Tenant writes no Tenant again
 file: operator/src/tenant/plan/config.rs
 find: "&& *owner == self.validated.owner"
-replace: "&& *owner == self.validated.owner && report.status.config.cluster_generation == self.validated.cluster_generation"
+replace: "&& *owner == self.validated.owner && report.config.cluster_generation == self.validated.cluster_generation"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::plan::tests::only_relevant_changes_are_proposed"]
 ---
 name: every-tenant-fetches-separately

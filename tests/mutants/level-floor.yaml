@@ -4,6 +4,7 @@ file: node/core/src/peer/hello.rs
 find: if remote.levels.highest < Level::FLOOR.0 {
 replace: if remote.levels.highest + 1 < Level::FLOOR.0 {
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "peer::tests::hellos::peer_below_the_floor"]
+fails_with: waiting for 1 refusals
 ---
 name: the-floor-waits-for-all-members
 proves: a leader reaches the floor despite holds and absent members

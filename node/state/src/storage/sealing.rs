@@ -194,8 +194,8 @@ mod tests {
         while engine.database.journal_count() < 3 {
             put(&engine, Keyspace::Values, 8_001_000);
             engine.keyspaces.get(Keyspace::Values).rotate_memtable_and_wait().unwrap();
+            assert_eq!(pinning.active_memtable().id(), id, "fjall has sealed a memtable without a sync");
         }
-        assert_eq!(pinning.active_memtable().id(), id, "fjall has sealed a memtable without a sync");
 
         put(&engine, SMALL, 1);
         assert_ne!(pinning.active_memtable().id(), id);

@@ -95,9 +95,9 @@ check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, remove_notes and pr
 ---
 name: an-encrypted-writer-stores-readable-records
 proves: an existing encrypted backup needs --recipient
-file: backup/src/agent/settings.rs
-find: "            recorded.is_encrypted(repository, writer).await?\n        };"
-replace: "            false\n        };"
+file: backup/src/cli/run.rs
+find: "is_recipient_omitted: arguments.recipient.is_empty(),"
+replace: "is_recipient_omitted: false,"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, forget_all]
 ---

@@ -41,6 +41,11 @@ class Imports(unittest.TestCase):
         wanted = {(): set(), ("http",): {raft, log}, raft: set(), log: {state}, read: {raft, log, state}, state: {raft}}
         self.assertEqual(self.arrows, wanted)
 
+    def test_a_path_that_starts_with_a_child_module_is_an_import(self):
+        source = imports.ROOT / "sample/src"
+        (source / "raft.rs").write_text("use std::{read::Other}; pub struct Group(log::Entry, other::read::Index);")
+        self.assertEqual(imports.imports(source)["raft",], {("raft", "log")})
+
     def test_a_circle_is_what_reaches_itself(self):
         self.assertEqual(imports.circles(self.arrows), [])
         self.arrows["raft",].add(("raft", "log"))

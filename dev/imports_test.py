@@ -46,6 +46,16 @@ class Imports(unittest.TestCase):
         (source / "raft.rs").write_text("use std::{read::Other}; pub struct Group(log::Entry, other::read::Index);")
         self.assertEqual(imports.imports(source)["raft",], {("raft", "log")})
 
+    def test_a_path_continues_the_use_that_names_its_start(self):
+        source = imports.ROOT / "sample/src"
+        (source / "http.rs").write_text("use crate::raft::{self}; fn f(entry: raft::log::Entry) {}")
+        self.assertEqual(imports.imports(source)["http",], {("raft",), ("raft", "log")})
+
+    def test_the_prefix_of_braces_is_no_import(self):
+        source = imports.ROOT / "sample/src"
+        (source / "http.rs").write_text("use crate::raft::{log::Entry, read};")
+        self.assertEqual(imports.imports(source)["http",], {("raft", "log"), ("raft", "read")})
+
     def test_a_circle_is_what_reaches_itself(self):
         self.assertEqual(imports.circles(self.arrows), [])
         self.arrows["raft",].add(("raft", "log"))

@@ -116,7 +116,7 @@ impl<S: Clone + Deref<Target: PageSource>> Collection<S> {
 
     /// The size of the flat JSON.
     pub fn bytes(&self) -> u64 {
-        let base = self.stored.map_or(flat::empty_bytes(self.value_type), |stored| stored.bytes);
+        let base = self.stored.map_or(empty_bytes(self.value_type), |stored| stored.bytes);
         base.saturating_add_signed(self.elements.added_bytes() + self.state().map_or(0, Tree::added_bytes))
     }
 
@@ -221,6 +221,16 @@ impl<S: Clone + Deref<Target: PageSource>> Collection<S> {
         let is_new = self.stored.is_none();
         Ok(Changes { summary, is_new, pages })
     }
+}
+
+/// Returns the size of the flat JSON of an empty collection.
+fn empty_bytes(value_type: Type) -> u64 {
+    let json = if value_type == Type::Stream {
+        r#"{"entries":{},"state":{}}"#
+    } else {
+        "[]"
+    };
+    json.len() as u64
 }
 
 #[cfg(test)]

@@ -110,7 +110,7 @@ mod tests {
     use crate::cluster::{
         fixtures::{config, observed},
         objects::{build, template},
-        observe::{pods::pod_info, stateful_set::StatefulSetInfo},
+        observe::{StatefulSetInfo, pods::pod_info},
         validate::validate,
     };
 

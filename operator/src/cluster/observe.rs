@@ -66,7 +66,7 @@ pub struct Observed {
     /// The number of pods according to earlier decisions.
     pub size: u32,
     pub has_stateful_set: bool,
-    pub stateful_set: Option<stateful_set::StatefulSetInfo>,
+    pub stateful_set: Option<StatefulSetInfo>,
     /// The time of the observation. Decisions read no other clock.
     pub now: Timestamp,
     /// The admin client for the members. `None` until the certificates exist.
@@ -146,7 +146,7 @@ pub struct InfraState {
     /// The pods whose node is cordoned.
     pub cordoned: Vec<String>,
     /// The node that runs a majority of the members, if the cluster has another one for them.
-    pub shared_node: Option<colocation::SharedNode>,
+    pub shared_node: Option<SharedNode>,
     /// The sum of the storage quotas that the volumes must hold. `None` until the Tenants have been listed.
     pub quota_bytes: Option<u64>,
     /// Unresponsive pods whose node was deleted, with the name of that node.
@@ -168,6 +168,40 @@ pub struct InfraState {
     pub limit_ranges: Vec<LimitRangeItem>,
     /// The reason why Kubernetes would reject a pod of the desired template. Checked only while a pod is outdated.
     pub pod_rejection: Option<String>,
+}
+
+/// The members that share a node, and are enough to take the quorum with them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SharedNode {
+    pub node: String,
+    pub pods: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct StatefulSetInfo {
+    pub uid: Option<String>,
+    pub generation: Option<i64>,
+    pub deleting: bool,
+    pub replicas: u32,
+    /// The size in the PVC template, which is immutable.
+    pub claim_size: Option<String>,
+    /// The classes in the PVC template, before admission.
+    pub claim_classes: Option<classes::VolumeClasses>,
+    pub created: Option<Timestamp>,
+    /// Whether the spec has fields that the operator did not apply. Another apply would not remove them.
+    pub edited: bool,
+    /// The value of [`stateful_set::ANNOTATION_RESTARTED_AT`], if another field manager has set it.
+    pub restarted_at: Option<String>,
+    /// The spec hash in the pod template.
+    pub spec_hash: Option<String>,
+    /// The image in the pod template. If an operator release without the image annotation applied it, admission may have rewritten it.
+    pub image: Option<String>,
+    /// The value of [`pods::ANNOTATION_AMOUNTS`] in the pod template.
+    pub amounts: Option<String>,
+    /// The defaults that the pod template was built with.
+    pub pod_defaults: PodDefaults,
+    /// The image in the StatefulSet's own annotations, if operator 0.1.0 was the last to apply it.
+    pub applied_by_0_1: Option<String>,
 }
 
 /// One ordinal of the StatefulSet, with or without a pod.

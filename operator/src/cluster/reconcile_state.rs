@@ -10,10 +10,7 @@ use kvfleet_crds::{KvCluster, KvClusterStatus};
 use super::{
     apply::optional::LastCheck,
     execute::{rejections::RejectionBackoff, settings::AppliedSettings, trust},
-    observe::{
-        Observed, blockers::BlockerCache, clocks::SkewedClocks, live_claims::CachedClaims, nodes::InfraTracker,
-        stateful_set::StatefulSetInfo,
-    },
+    observe::{Observed, StatefulSetInfo, blockers::BlockerCache, clocks::SkewedClocks, live_claims::CachedClaims, nodes::InfraTracker},
     outcome::{Outcome, STATUS_GRACE_PERIOD},
     pki::{ClaimInputs, SigningKeyState, access::AccessState},
     shard::narrow,

@@ -28,7 +28,7 @@ use super::{
     decide,
     execute::{settings, stateful_set::keep_claim_template},
     objects::build,
-    observe::{Observed, PodInfo, classes::ClassProblem, floor, hibernation, pod_state::PodState, stateful_set::StatefulSetInfo},
+    observe::{Observed, PodInfo, StatefulSetInfo, classes::ClassProblem, floor, hibernation, pod_state::PodState},
     outcome::Outcome,
     plan::{Step, input::Drift},
     runnable::or_last_good,

@@ -19,15 +19,6 @@ struct FlatStream<'a> {
     state: &'a RawValue,
 }
 
-pub(super) fn empty_bytes(value_type: Type) -> u64 {
-    let json = if value_type == Type::Stream {
-        r#"{"entries":{},"state":{}}"#
-    } else {
-        "[]"
-    };
-    json.len() as u64
-}
-
 impl<S: Clone + Deref<Target: PageSource>> Collection<S> {
     /// Returns `None` if the JSON does not have the structure that the type requires.
     pub fn decode(value_type: Type, json: &Bytes) -> Option<Self> {

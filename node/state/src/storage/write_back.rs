@@ -11,5 +11,5 @@ mod tests;
 pub(super) use committer::CommitThreads;
 pub(super) use queue::CommitQueue;
 #[cfg(any(test, feature = "testing"))]
-pub use queue::control::{CommitControl, CommitStage};
+pub use queue::{control::CommitControl, hook::CommitStage};
 pub(super) use reader::LayeredReader;

@@ -18,9 +18,9 @@ use serde_json::{Value, json};
 
 use crate::{
     cluster::observe::{
-        Observed,
+        Observed, StatefulSetInfo,
         pods::{ANNOTATION_EDITED, ANNOTATION_RESTART},
-        stateful_set::{ANNOTATION_RESTARTED_AT, StatefulSetInfo},
+        stateful_set::ANNOTATION_RESTARTED_AT,
     },
     error::Error,
     runtime::{

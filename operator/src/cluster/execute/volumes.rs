@@ -26,10 +26,9 @@ use super::{
 use crate::{
     cluster::{
         observe::{
-            Claim, Member, Observed,
+            Claim, Member, Observed, StatefulSetInfo,
             missing_nodes::is_missing,
             nodes::{InfraTracker, lost_node},
-            stateful_set::StatefulSetInfo,
             volumes::{ANNOTATION_GROWN_TO, ANNOTATION_REQUESTED, VolumeLoss, Volumes},
         },
         plan::volumes::{Action, growth},

@@ -8,19 +8,12 @@ use k8s_openapi::api::core::v1::{Node, Taint, Toleration};
 use kube::{Api, ResourceExt, api::ListParams, core::Selector};
 use kvfleet_crds::KvClusterSpec;
 
-use super::{Member, Observed};
+use super::{Member, Observed, SharedNode};
 use crate::{cluster::objects::placement::on_linux, error::chain, runtime::context::Context};
 
 const RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// Bounds the size of the response. A usable node beyond these is missed.
 const MAX_LISTED_NODES: u32 = 50;
-
-/// The members that share a node, and are enough to take the quorum with them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SharedNode {
-    pub node: String,
-    pub pods: Vec<String>,
-}
 
 /// The last search for another node.
 pub struct NodeSearch {

@@ -1,13 +1,11 @@
 //! Extracts a [`StatefulSetInfo`]. The cache holds only metadata, so the StatefulSet is read once per generation.
 
-use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry, jiff::Timestamp};
+use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry};
 use kube::{Api, ResourceExt};
-use kvfleet_crds::{
-    cluster::PodDefaults,
-    names::{ANNOTATION_SPEC_HASH, MANAGER},
-};
+use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, MANAGER};
 
 use super::{
+    StatefulSetInfo,
     classes::VolumeClasses,
     pod_defaults,
     pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE, container_image},
@@ -21,33 +19,6 @@ use crate::{
 pub const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// Written only by operator 0.1.0.
 const ANNOTATION_MEMBERS: &str = "kvfleet.dev/members";
-
-#[derive(Clone, Debug, Default)]
-pub struct StatefulSetInfo {
-    pub uid: Option<String>,
-    pub generation: Option<i64>,
-    pub deleting: bool,
-    pub replicas: u32,
-    /// The size in the PVC template, which is immutable.
-    pub claim_size: Option<String>,
-    /// The classes in the PVC template, before admission.
-    pub claim_classes: Option<VolumeClasses>,
-    pub created: Option<Timestamp>,
-    /// Whether the spec has fields that the operator did not apply. Another apply would not remove them.
-    pub edited: bool,
-    /// The value of [`ANNOTATION_RESTARTED_AT`], if another field manager has set it.
-    pub restarted_at: Option<String>,
-    /// The spec hash in the pod template.
-    pub spec_hash: Option<String>,
-    /// The image in the pod template. If an operator release without the image annotation applied it, admission may have rewritten it.
-    pub image: Option<String>,
-    /// The value of [`ANNOTATION_AMOUNTS`] in the pod template.
-    pub amounts: Option<String>,
-    /// The defaults that the pod template was built with.
-    pub pod_defaults: PodDefaults,
-    /// The image in the StatefulSet's own annotations, if operator 0.1.0 was the last to apply it.
-    pub applied_by_0_1: Option<String>,
-}
 
 impl StatefulSetInfo {
     pub fn of(set: &StatefulSet) -> Self {

@@ -1,6 +1,7 @@
 //! `GET /changes`: every change of the tenant's records, once and in order. By default it is a long poll that returns one JSON document;
 //! `Accept` can select a stream instead.
 
+mod encoding;
 mod stream;
 
 use std::time::Duration;
@@ -14,22 +15,16 @@ use tokio::time::Instant;
 
 use super::scan::{MAX_PAGE_BYTES, MAX_PAGE_ITEMS, bounded};
 use crate::{
-    app::{App, Feed, FeedPage, FeedStart},
+    app::FeedStart,
     changefeed::{KeyFilter, ReadLimits},
     http::{
         request::{context::RequestContext, expiry, headers, key, query::Query, reject, timestamp},
         response::{body, change::FeedFormat},
     },
-    limits::fair_share::Share,
     protocol::{accept, problem::Failure},
 };
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
-
-/// Bytes of a JSON response besides its changes.
-const JSON_OVERHEAD: usize = 64;
-/// Time limit for encoding a large batch of changes, or for reading a page of initial records.
-const WORK_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
@@ -64,7 +59,7 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
         }
         let batch = feed.next(limits, until, &format).await?;
         ctx.revision = Some(feed.through());
-        let (json, share) = encode(&ctx.port.app, &feed, format, batch).await?;
+        let (json, share) = encoding::encode(&ctx.port.app, &feed, format, batch).await?;
         body::with_type("application/json", body::from_bytes(json, share))
     } else {
         // A failure that is known now gets a status: clients reconnect forever to a 200 that ends.
@@ -75,35 +70,6 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
     let headers = response.headers_mut();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(response)
-}
-
-/// Joins the events of a page, and returns them with their share of memory. A large page is written on another thread.
-async fn encode(app: &App, feed: &Feed, format: FeedFormat, batch: FeedPage) -> Result<(Vec<u8>, Option<Share>), Failure> {
-    let is_large = batch.is_large();
-    let FeedPage { events, bytes, share } = batch;
-    let through = feed.through();
-    let write = move || {
-        let mut text = Vec::with_capacity(usize::try_from(bytes).unwrap_or_default() + JSON_OVERHEAD);
-        if format != FeedFormat::Json {
-            events.iter().for_each(|event| event.write(&mut text, &format));
-            return text;
-        }
-        text.extend_from_slice(b"{\"changes\":[");
-        for (index, event) in events.iter().enumerate() {
-            if index > 0 {
-                text.push(b',');
-            }
-            event.write(&mut text, &format);
-        }
-        text.extend_from_slice(format!("],\"revision\":{through}}}").as_bytes());
-        text
-    };
-    let text = if is_large {
-        app.run_blocking(feed.admission(), Instant::now() + WORK_TIMEOUT, write).await?
-    } else {
-        write()
-    };
-    Ok((text, share))
 }
 
 fn negotiate_format(ctx: &RequestContext) -> FeedFormat {

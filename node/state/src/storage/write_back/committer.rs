@@ -9,7 +9,7 @@ use std::{
 use fjall::PersistMode;
 
 #[cfg(any(test, feature = "testing"))]
-use super::queue::control::CommitStage;
+use super::queue::hook::CommitStage;
 use super::{
     layer::{Layer, Version},
     queue::{CommitJob, CommitQueue, Priority},

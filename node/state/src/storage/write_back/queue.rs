@@ -3,6 +3,8 @@
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used)]
 pub(super) mod control;
+#[cfg(any(test, feature = "testing"))]
+pub(super) mod hook;
 
 use std::{
     sync::{Arc, Condvar, MutexGuard, PoisonError, atomic::Ordering},
@@ -63,7 +65,7 @@ pub(crate) struct CommitQueue {
     /// Notified after unlocking: a woken thread would preempt the low-priority thread while that holds the lock.
     changed: Condvar,
     #[cfg(any(test, feature = "testing"))]
-    pub(super) hook: control::Hook,
+    pub(super) hook: hook::Hook,
 }
 
 #[derive(Default)]

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use kvfleet_api::record::Consistency;
 use tokio::time::Instant;
 
-use super::{WORK_TIMEOUT, encode};
+use super::encoding::{WORK_TIMEOUT, encode};
 use crate::{
     app::{CountAs, Feed, PageLimits, PageResult, Principal, ReadOptions, ScanRequest, history_left_behind},
     changefeed::{KeyFilter, ReadLimits},

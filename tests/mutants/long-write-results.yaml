@@ -5,7 +5,7 @@ find: "usage.bytes += written.charge;\n"
 replace: "usage.bytes += written.charge;\n            usage = QuotaUsage { bytes: 0, keys: 0, ..usage };\n"
 check: [dev/pytest, tests/redis/long_writes/test_comparison.py, -k, quotas]
 prepare: [[dev/cargo, build, --bin, kvnode]]
-environment: {KVFLEET_SEEDS: "35"}
+environment: {KVFLEET_SIZE: quick, KVFLEET_SCALE: "5"}
 ---
 name: a-long-write-sweeps-nothing
 proves: flushed and expired records leave their quota to a long write
@@ -26,8 +26,8 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 name: a-conflicting-write-takes-no-lock
 proves: a long write succeeds although a key keeps changing
 file: node/src/redis/executor/task/commit.rs
-find: "self.needs_lock = may_lock && ("
-replace: "self.needs_lock = false && may_lock && ("
+find: "let needs_lock = may_lock && ("
+replace: "let needs_lock = false && may_lock && ("
 check: [dev/pytest, tests/redis/long_writes/test_conflicts.py, -k, rest_changes]
 fails_with: TRYAGAIN the command timed out waiting
 prepare: [[dev/cargo, build, --bin, kvnode]]

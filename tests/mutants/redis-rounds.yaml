@@ -164,3 +164,10 @@ find: "record.is_some_and(|record| record.value == self.message.payload)"
 replace: "record.is_none_or(|record| record.value == self.message.payload)"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/test_pubsub.py, -k, whose_key_has_changed]
+---
+name: a-refused-round-stays-too-large
+proves: repeated refusals halve a round until one unit runs alone
+file: node/src/redis/executor/retry.rs
+find: "(units / 2, Start::LatestView)"
+replace: "(units / 2 + 1, Start::LatestView)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "executor::retry"]

@@ -15,6 +15,7 @@ mod notifier;
 pub(super) mod overlay;
 pub(super) mod reads;
 pub(super) mod replication;
+mod retry;
 mod rewrites;
 mod round;
 pub(super) mod shared;

@@ -1,5 +1,6 @@
 //! The task in which all connections of a tenant meet. It runs one round at a time, and replies only after the round is committed, or,
-//! if it changed nothing, after it has run behind a read barrier. `decision` has the rules. Small rounds commit in the `background`.
+//! if it changed nothing, after it has run behind a read barrier. `decision` has these rules, and `retry` those for a round that
+//! must run again. Small rounds commit in the `background`.
 
 mod background;
 mod commit;
@@ -31,6 +32,7 @@ use super::{
     in_flight::InFlightRounds,
     notifier::Notifier,
     overlay::{Place, can_be_awaited, type_of},
+    retry::{Ended, Retry},
     rewrites::Rewrites,
     round::{Round, RoundLimits, Spoiled},
     shared::{ClosedGate, TenantShared},
@@ -39,7 +41,6 @@ use super::{
 use crate::redis::job::{Call, Job, Queued, Unit};
 use crate::redis::outcome::{deposed, failed, is_unknown};
 
-const MAX_UNITS: usize = 4_096;
 /// After a round has needed a thread, this many get one at once, so that few run twice.
 const THREAD_ROUNDS: u32 = 8;
 /// Interval at which blocked pops look for pushes through REST, and for their timeouts.
@@ -64,12 +65,7 @@ pub(crate) struct Executor {
     /// Set while a push is committed but its blocked pops are not served yet, which no read may see.
     unserved_push: Option<ClosedGate>,
     rewrites: Rewrites,
-    /// Halved when a round is refused, until the unit at fault runs alone. Doubled when a round succeeds.
-    max_units: usize,
-    /// Whether the latest view has proved to be outdated.
-    had_conflict: bool,
-    /// Whether the round that has just conflicted runs again under its tenant's lock.
-    needs_lock: bool,
+    retry: Retry,
     /// Counts down from [`THREAD_ROUNDS`].
     thread_rounds: u32,
 }
@@ -87,9 +83,7 @@ impl Executor {
             in_flight: InFlightRounds::default(),
             unserved_push: None,
             rewrites: Rewrites::default(),
-            max_units: MAX_UNITS,
-            had_conflict: false,
-            needs_lock: false,
+            retry: Retry::new(),
         }
     }
 
@@ -152,7 +146,7 @@ impl Executor {
 
     /// Runs a round or a flush. Fails if no unit could run. No job joins the queue meanwhile, so a barrier is later than every command.
     async fn run_next(&mut self) -> Result<(), Failure> {
-        let may_write = self.backlog.may_write(self.max_units);
+        let may_write = self.backlog.may_write(self.retry.max_units());
         if may_write && self.app.is_frozen(self.tenant) {
             sleep(app::HOLD_INTERVAL).await;
             return Ok(());
@@ -177,7 +171,7 @@ impl Executor {
         if let Some(prefetch) = prefetch {
             prefetch.wait(self.app.deadline(None)?).await;
         }
-        if std::mem::take(&mut self.had_conflict) || !may_write {
+        if self.retry.take_barrier() || !may_write {
             let point = self.barrier().await?;
             self.round(point, Basis::Barrier, None).await?;
         } else {
@@ -189,10 +183,8 @@ impl Executor {
             self.round(point, Basis::LatestView, None).await?;
         }
 
-        if self.needs_lock {
-            let result = Box::pin(self.locked_round()).await;
-            self.needs_lock = false;
-            return result;
+        if self.retry.take_lock() {
+            Box::pin(self.locked_round()).await?;
         }
         Ok(())
     }
@@ -247,8 +239,8 @@ impl Executor {
         self.discard(round);
         match spoiled {
             Some(Spoiled::Overtakes(keys)) => keys.into_iter().for_each(|key| self.backlog.blocked.ready.add(key)),
-            Some(Spoiled::DelaysPop(units)) => self.max_units = units,
-            _ => self.max_units = units.max(1),
+            Some(Spoiled::DelaysPop(units)) => self.retry.record(Ended::Spoiled(units)),
+            _ => self.retry.record(Ended::Spoiled(units)),
         }
         if units == 0 {
             self.backlog.postpone_first();
@@ -293,14 +285,14 @@ impl Executor {
         let (round, write) = loop {
             // The long write of an earlier leader or of a failed round may not have ended yet.
             let Some(overlay) = state.overlay(&point, deadline, place, basis == Basis::RecordedTime)? else {
-                self.had_conflict = true;
+                self.retry.record(Ended::Outdated);
                 return Ok(None);
             };
 
             let limits = &overlay.tenant.config.limits;
             let slice = self.app.slice();
             let limits = RoundLimits {
-                units: self.max_units,
+                units: self.retry.max_units(),
                 size: WorkLimit {
                     rows: limits.max_batch_operations.min(slice.rows.into()) as u32,
                     bytes: slice.bytes.min(limits.max_batch_size / 4),

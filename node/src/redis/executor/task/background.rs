@@ -10,9 +10,10 @@ use kvfleet_node_core::{app, protocol::problem::Failure};
 use kvfleet_node_state::state::Write;
 use tokio::time::Instant;
 
-use super::{Executor, MAX_UNITS, commit::Locking, lacks_space};
+use super::{Executor, commit::Locking, lacks_space};
 use crate::redis::executor::{
     in_flight::{self, EndedRound, InFlightRound},
+    retry::Ended,
     round::Round,
 };
 use crate::redis::job::Unit;
@@ -31,14 +32,13 @@ impl Executor {
             return Some(0);
         }
 
-        let is_recovering = self.had_conflict || self.max_units < MAX_UNITS;
-        if is_recovering || self.backlog.has_ready_pops() {
+        if !self.retry.may_overlap() || self.backlog.has_ready_pops() {
             return None;
         }
         let count = self.in_flight.min_jobs()?;
         let is_cheap_write = self.backlog.queue.front().is_none_or(|first| {
             let is_flush = matches!(first.job.units.front(), Some(Unit::Flush(_)));
-            !is_flush && self.backlog.is_short() && self.backlog.may_write(self.max_units)
+            !is_flush && self.backlog.is_short() && self.backlog.may_write(self.retry.max_units())
         });
         is_cheap_write.then_some(count)
     }
@@ -48,7 +48,7 @@ impl Executor {
         let is_small = round.overlay.budget.work_bytes() <= in_flight::MAX_BYTES && !app::takes_several_entries(write);
         // The search for the unit that causes a refusal needs one round at a time, and so does a round under the lock.
         let mut jobs = self.backlog.queue.iter().take(round.progress.len());
-        let is_retry = self.max_units < MAX_UNITS || jobs.any(|queued| queued.job.had_expiry_conflict);
+        let is_retry = self.retry.runs_alone() || jobs.any(|queued| queued.job.had_expiry_conflict);
 
         is_small
             && !is_retry
@@ -97,20 +97,18 @@ impl Executor {
         } = ended.in_flight;
         jobs.into_iter().rev().for_each(|queued| self.backlog.queue.push_front(queued));
         self.record_commit_time(&round, ended.commit_time);
-        let max_units = self.max_units;
 
         // Another round in flight may have taken the space that a sweep or an eviction freed. Nothing was applied, so the units run again
         // alone, where they can also get an exemption.
         let is_overloaded = matches!(&ended.outcome, Err(Failure(problem)) if problem.code == Code::Overloaded && !is_unknown(problem) && !app::is_moving(problem));
         if is_overloaded || lacks_space(&ended.outcome) {
-            self.max_units = max_units.min(round.units).min(MAX_UNITS - 1);
+            self.retry.record(Ended::Crowded(round.units));
             return self.discard(round);
         }
 
         // A poll may have found keys for blocked pops since the round ran.
         round.ready = self.backlog.blocked.ready.clone();
-        self.conclude(round, &write, ended.outcome, Locking::AfterExpiries).await;
-        // A success must not undo the halving after the refusal of an earlier round.
-        self.max_units = self.max_units.min(max_units);
+        self.conclude(round, &write, ended.outcome, Locking::AfterExpiries, Ended::CommittedInFlight)
+            .await;
     }
 }

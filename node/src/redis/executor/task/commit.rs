@@ -10,8 +10,8 @@ use kvfleet_node_core::{
 use kvfleet_node_state::state::{Exemption, OpOutcome, Refusal, Write};
 use tokio::time::{Instant, sleep};
 
-use super::{Executor, MAX_UNITS, lacks_space};
-use crate::redis::executor::{backlog::Backlog, decision::Basis, keyspace::Effect, overlay, round::Round};
+use super::{Executor, lacks_space};
+use crate::redis::executor::{backlog::Backlog, decision::Basis, keyspace::Effect, overlay, retry::Ended, round::Round};
 use crate::redis::outcome::{deposed, is_unknown};
 
 /// The state machine gives a record at least 1 ms, and the shard's clock may lag by another.
@@ -44,6 +44,7 @@ impl Executor {
         if !write.has_changes() {
             // `next_step` has required a read barrier for this round, so it needs no log entry.
             self.notifier.after_commit(&mut round, &[]).await;
+            self.retry.record(Ended::Committed);
             self.finish(round, &write, &[]);
             return Ok(());
         }
@@ -75,7 +76,7 @@ impl Executor {
             (true, false) => Locking::AfterExpiries,
             (true, true) => Locking::Always,
         };
-        self.conclude(round, &write, outcome, locking).await;
+        self.conclude(round, &write, outcome, locking, Ended::Committed).await;
         Ok(())
     }
 
@@ -86,7 +87,14 @@ impl Executor {
     }
 
     /// Handles the outcome of a round's write. The round's jobs must be the first of the queue.
-    pub(super) async fn conclude(&mut self, mut round: Round, write: &Write, outcome: Result<WriteOutcome, Failure>, locking: Locking) {
+    pub(super) async fn conclude(
+        &mut self,
+        mut round: Round,
+        write: &Write,
+        outcome: Result<WriteOutcome, Failure>,
+        locking: Locking,
+        if_applied: Ended,
+    ) {
         let term = round.required_term();
         match outcome {
             Ok(WriteOutcome::Applied { results, .. }) => {
@@ -95,6 +103,7 @@ impl Executor {
                     sleep(MIN_LIFETIME).await;
                 }
                 self.notifier.after_commit(&mut round, &results).await;
+                self.retry.record(if_applied);
                 self.finish(round, write, &results);
                 self.rewrites.start_paging_if_due(&self.app, write.tenant).await;
             }
@@ -104,11 +113,11 @@ impl Executor {
             }) => {
                 // A key has changed since the round read it, and nothing was applied. The units are still queued. They run again under a
                 // lock, or half of them after a read barrier.
-                self.had_conflict = true;
                 let may_lock = locking != Locking::Never;
-                self.needs_lock = may_lock && (locking == Locking::Always || self.repeats_expiry_conflict(&round));
-                self.max_units = if self.needs_lock { round.units } else { round.units.div_ceil(2) };
-                if round.units == 1 && !self.needs_lock {
+                let needs_lock = may_lock && (locking == Locking::Always || self.repeats_expiry_conflict(&round));
+                let ended = if needs_lock { Ended::NeedsLock } else { Ended::Conflict };
+                self.retry.record(ended(round.units));
+                if round.units == 1 && !needs_lock {
                     // Other connections must not wait for a key that REST keeps writing.
                     self.backlog.postpone_first();
                 }
@@ -118,7 +127,7 @@ impl Executor {
             Ok(WriteOutcome::Refused { refusal, .. }) => self.refuse(round, overlay::plan::refused(refusal)),
             // The next round waits for the end of the freeze, finds that the tenant has left, or admits the commands again.
             Err(failure) if app::is_moving(&failure.0) || app::is_access_changed(&failure.0) => {
-                self.had_conflict = true;
+                self.retry.record(Ended::Outdated);
                 self.discard(round);
             }
             // The write may still be applied, so its units must not run again. Subscribers are disconnected, because it is unknown whether
@@ -155,7 +164,7 @@ impl Executor {
         if round.units <= 1 {
             return self.fail(round, failure);
         }
-        self.max_units = round.units / 2;
+        self.retry.record(Ended::Refused(round.units));
         self.discard(round);
     }
 
@@ -190,7 +199,6 @@ impl Executor {
         self.rewrites.record(&overlay, write, self.state.page_above);
         overlay.retain(&self.state.collections, &write.operations, results);
         let Backlog { queue, blocked, .. } = &mut self.backlog;
-        self.max_units = (2 * self.max_units).min(MAX_UNITS);
         self.state.finish(&overlay, round.effects);
         let memory = overlay.budget.take_memory().map(Arc::new);
         blocked.ready = round.ready;

@@ -33,8 +33,8 @@ check: [dev/pytest, tests/redis/test_revocation.py, -k, ended_credential]
 name: a-suspended-admin-creates-a-token
 proves: a change of accounts is admitted behind a barrier
 file: node/core/src/app/accounts.rs
-find: "self.admit_behind_barrier(principal, action, deadline)"
-replace: "self.admit_part(principal, action, deadline)"
+find: "self.app.admit_behind_barrier(principal, action, deadline)"
+replace: "self.app.admit_part(principal, action, deadline)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_revocation.py, -k, ended_credential]
 ---

@@ -265,7 +265,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::m
 name: passwords-are-guessed-without-limit
 proves: failed logins are throttled
 file: node/core/src/app/accounts/users.rs
-find: "self.account_limits.record_failure(attempt);"
+find: "self.limits.record_failure(attempt);"
 replace: ""
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::accounts::wrong_tenant"]
 ---

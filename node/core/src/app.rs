@@ -1,4 +1,4 @@
-//! The use cases of the data port, one method of `App` for each kind of request.
+//! The use cases of the data port, one method of `App` or `Accounts` for each kind of request.
 //!
 //! Callers pass an authenticated principal and a parsed request. This layer authorises it, builds commands for `raft`, and converts
 //! refusals into problem documents. It knows nothing about HTTP or token encoding. Limits are enforced in `state`, where concurrent writes
@@ -32,7 +32,7 @@ mod unchanged;
 mod updates;
 mod write;
 
-pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserChange};
+pub use accounts::{AccountCall, AccountOptions, AccountVerb, Accounts, TokenRequest, UserChange};
 pub use action::{Action, CostEstimate, Keys, Verb};
 pub use admission::admit_blocking;
 pub use admission::{Admission, Identity, SELF_ALIAS};

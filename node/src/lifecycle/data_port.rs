@@ -6,7 +6,7 @@ use axum::http::HeaderValue;
 use kvfleet_identity::ClusterId;
 use kvfleet_node_core::{
     admin::AdminContext,
-    app::App,
+    app::{Accounts, App},
     auth::Authenticator,
     changefeed::Feeds,
     http::{self, Server},
@@ -63,8 +63,10 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
     let tls = addresses.is_some().then_some(tls);
     let relay = Relay::new(shard, addresses.zip(tls.clone()), FdBudget::current().relay);
 
+    let app = App::new(group, views, feeds).with_access(auth.clone());
     let port = Arc::new(DataPort {
-        app: App::new(group, views, feeds).with_access(auth.clone()),
+        accounts: Accounts::new(app.clone()),
+        app,
         auth,
         relay: Arc::clone(&relay),
         metrics: process.requests.clone(),

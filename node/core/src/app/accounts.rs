@@ -23,7 +23,8 @@ use super::{
     service::App,
 };
 use crate::{
-    limits::accounts::Bucket,
+    auth::PasswordHasher,
+    limits::accounts::{AccountLimits, Bucket},
     protocol::problem::Failure,
     state::{
         Command, Refusal, Response, TenantId, View,
@@ -80,12 +81,27 @@ pub struct AccountCall {
     pub options: AccountOptions,
 }
 
-impl App {
+/// Entry point for the account requests of the data port.
+pub struct Accounts {
+    app: App,
+    limits: AccountLimits,
+    passwords: PasswordHasher,
+}
+
+impl Accounts {
+    pub fn new(app: App) -> Self {
+        Accounts {
+            app,
+            limits: AccountLimits::default(),
+            passwords: PasswordHasher::default(),
+        }
+    }
+
     /// Authorises an account request, and counts it against its own rate limit.
     ///
     /// # Errors
     /// Those of [`App::admit`].
-    pub async fn admit_account(
+    pub async fn admit(
         &self,
         principal: &Principal,
         tenant: &str,
@@ -98,7 +114,7 @@ impl App {
             AccountVerb::Session => Verb::Session,
         };
         let action = Action::new(tenant, verb, Keys::None, 0);
-        let admission = self.admit_part(principal, action, options.deadline).await?;
+        let admission = self.app.admit_part(principal, action, options.deadline).await?;
         let id = admission.tenant().permanent_id();
         let bucket = match (kind, principal.session()) {
             (AccountVerb::Manage, _) => Bucket::Manage(id),
@@ -106,7 +122,7 @@ impl App {
             (AccountVerb::Session, Some((_, session))) => Bucket::Subject(id, format!("session:{session:x}")),
             _ => Bucket::Subject(id, admission.actor()?),
         };
-        self.count_account_request(bucket)?;
+        self.count_request(bucket)?;
         Ok(AccountCall { admission, verb, options })
     }
 
@@ -116,8 +132,8 @@ impl App {
             .await
     }
 
-    fn count_account_request(&self, bucket: Bucket) -> Result<(), Failure> {
-        if self.account_limits.try_acquire(bucket) {
+    fn count_request(&self, bucket: Bucket) -> Result<(), Failure> {
+        if self.limits.try_acquire(bucket) {
             Ok(())
         } else {
             Err(failure::rate_limited())
@@ -134,9 +150,9 @@ impl App {
         let tenant = call.admission.tenant();
         let deadline = call.options.deadline;
         let action = Action::new(&tenant.name, call.verb, Keys::None, 0);
-        let (_, point) = self.read_point(principal, &action, ReadOptions::default(), deadline).await?;
+        let (_, point) = self.app.read_point(principal, &action, ReadOptions::default(), deadline).await?;
         let id = tenant.permanent_id();
-        blocking(&self.pools.points, id, deadline, move || read(&point.view, id, point.now_ms)).await
+        blocking(&self.app.pools.points, id, deadline, move || read(&point.view, id, point.now_ms)).await
     }
 
     /// Proposes a change on behalf of the caller.
@@ -146,7 +162,7 @@ impl App {
         for _ in 0..MAX_ATTEMPTS {
             let action = Action::new(&call.admission.tenant().name, call.verb, Keys::None, 0);
             // The state machine does not check whether the tenant of an issued token is suspended.
-            let admission = self.admit_behind_barrier(principal, action, deadline).await?;
+            let admission = self.app.admit_behind_barrier(principal, action, deadline).await?;
             let tenant = admission.tenant();
             let subject = admission.actor()?;
             match self
@@ -175,30 +191,31 @@ impl App {
         change: AccountChange,
         options: &AccountOptions,
     ) -> Result<Result<AccountOutcome, AccountRefusal>, Failure> {
-        self.wait_for_thaw(tenant, options.deadline).await?;
+        self.app.wait_for_thaw(tenant, options.deadline).await?;
         let is_revocation = is_revocation(&change);
         let trace_id = options.trace_id.clone();
         let actor = Actor { subject, trace_id, proof };
         let command = Command::Account(Box::new(AccountCommand { tenant, actor, change }));
-        let outcome = match self.group.propose(command, options.deadline).await? {
+        let outcome = match self.app.group.propose(command, options.deadline).await? {
             Response::Account(outcome) => outcome,
             // A missing tenant also gets this refusal.
-            Response::Refused(Refusal::Account(refusal @ AccountRefusal::CredentialRevoked)) if self.may_move_tenants() => {
-                let barrier = self.group.read_barrier(options.deadline).await;
-                self.check_not_moved(&barrier.map_err(|error| not_applied(error.into()))?.view, tenant)?;
+            Response::Refused(Refusal::Account(refusal @ AccountRefusal::CredentialRevoked)) if self.app.may_move_tenants() => {
+                let barrier = self.app.group.read_barrier(options.deadline).await;
+                self.app
+                    .check_not_moved(&barrier.map_err(|error| not_applied(error.into()))?.view, tenant)?;
                 return Ok(Err(refusal));
             }
             Response::Refused(Refusal::Account(refusal)) => return Ok(Err(refusal)),
-            Response::Refused(other) => return Err(self.command_refused(other)),
+            Response::Refused(other) => return Err(self.app.command_refused(other)),
             other => return Err(unexpected_response(&other)),
         };
         if let AccountOutcome::Done { revision }
         | AccountOutcome::UserUpdated { revision, .. }
         | AccountOutcome::Refreshed { revision, .. } = &outcome
         {
-            self.wait_for_ack(options.ack, Some(*revision), options.deadline).await?;
+            self.app.wait_for_ack(options.ack, Some(*revision), options.deadline).await?;
             if is_revocation {
-                self.group.wait_for_revocation(*revision).await;
+                self.app.group.wait_for_revocation(*revision).await;
             }
         }
         Ok(Ok(outcome))

@@ -91,7 +91,7 @@ impl App {
         if let added_bytes @ 1.. = page_debt::added_bytes(write)
             && self.views.peek().has_pages_to_reap(tenant.id)
         {
-            Box::pin(self.pay_page_debt(tenant.id, added_bytes, deadline)).await;
+            Box::pin(self.page_debts.pay(tenant.id, added_bytes, deadline)).await;
         }
         let mut eviction = None;
         if tenant.config.limits.evicts() {

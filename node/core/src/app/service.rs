@@ -1,21 +1,19 @@
 //! `App`, the state shared by all requests on the data port: the group, its views, and the resources that tenants share.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{blocking::ReadPools, memory, principal::Principal, reclaim::sweep::Sweeper};
+use super::{blocking::ReadPools, collections::page_debt::PageDebts, memory, principal::Principal, reclaim::sweep::Sweeper};
 use crate::{
-    auth::{Authenticator, PasswordHasher},
+    auth::Authenticator,
     changefeed::Feeds,
     limits::{
-        accounts::AccountLimits,
         fair_share::SharePool,
         rate::{RateExceeded, RateScope, RateStatus},
         scheduler::Work,
     },
-    locked::Locked,
     protocol::problem::Failure,
     raft::Group,
     state::{TenantId, View, Views},
@@ -33,10 +31,7 @@ pub struct App {
     pub(super) waiting: Arc<SharePool>,
     pub(super) pools: Arc<ReadPools>,
     pub(super) sweeper: Arc<Sweeper>,
-    /// The added bytes for which each tenant has not reaped pages yet. Has only tenants with unowned pages.
-    pub(super) page_debts: Arc<Locked<HashMap<TenantId, u64>>>,
-    pub(super) account_limits: Arc<AccountLimits>,
-    pub(super) passwords: PasswordHasher,
+    pub(super) page_debts: Arc<PageDebts>,
     /// Provides the number of shards, which is 1 without it.
     pub(super) access: Option<Authenticator>,
 }
@@ -49,15 +44,13 @@ impl App {
         group.serve_history(feeds.clone());
         App {
             sweeper: Arc::new(Sweeper::new(group.clone(), Arc::clone(&pools))),
+            page_debts: Arc::new(PageDebts::new(group.clone(), views.clone(), Arc::clone(&pools))),
             group,
             views,
             feeds,
             memory: memory::memory_pool(),
             waiting: memory::wait_pool(),
             pools,
-            page_debts: Arc::default(),
-            account_limits: Arc::default(),
-            passwords: PasswordHasher::default(),
             access: None,
         }
     }
@@ -76,9 +69,8 @@ impl App {
         App { feeds, ..self }
     }
 
-    #[cfg(test)]
-    pub(crate) fn views(&self) -> Views {
-        self.views.clone()
+    pub fn views(&self) -> &Views {
+        &self.views
     }
 
     /// Whether requests should be sent to this member.

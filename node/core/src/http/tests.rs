@@ -48,7 +48,10 @@ use kvfleet_api::{Code, Problem, tenant::TenantLimits, token::Claims};
 use serde_json::Value;
 
 use crate::{
-    app::tests::{TestMember, tenant_claims},
+    app::{
+        Accounts,
+        tests::{TestMember, tenant_claims},
+    },
     fixtures::{TEST_TIMEOUT, eventually},
     ingress::{DataPort, relay::Relay},
     telemetry::metrics::RequestMetrics,
@@ -122,6 +125,7 @@ impl Client {
         let acme = member.tenant("acme", 1, limits).await;
         let port = Arc::new(DataPort {
             app: member.app.clone(),
+            accounts: Accounts::new(member.app.clone()),
             auth: member.auth.clone(),
             metrics: RequestMetrics::default(),
             name: Some(HeaderValue::from_static("m0")),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::HeaderValue;
 
 use crate::{
-    app::App,
+    app::{Accounts, App},
     auth::Authenticator,
     ingress::relay::Relay,
     telemetry::{metrics::RequestMetrics, otlp::SpanSender},
@@ -14,6 +14,7 @@ use crate::{
 /// State of the data port. [`DataPort::handler`] serves its requests.
 pub struct DataPort {
     pub app: App,
+    pub accounts: Accounts,
     pub auth: Authenticator,
     /// Forwards requests for tenants of other shards.
     pub relay: Arc<Relay>,

@@ -101,7 +101,7 @@ impl Notifier {
         Notifier {
             app: state.app.clone(),
             tenant,
-            watch: state.app.watch_tenant(tenant),
+            watch: state.app.views().watch_tenant(tenant),
             channels: Arc::clone(&state.shared.channels),
             tracker: Arc::clone(&state.shared.tracker),
             threads: Arc::clone(&state.pools.threads),

@@ -91,7 +91,7 @@ impl Context<'_> {
         let watch = |key: &Bytes| {
             let key = self.key(key)?;
             let revision = self.overlay.revision(&key)?;
-            let applied = (revision == Some(0)).then(|| self.state.app.watch_key(self.overlay.tenant.id, &key));
+            let applied = (revision == Some(0)).then(|| self.state.app.views().watch_key(self.overlay.tenant.id, &key));
             Ok(self.state.watches.lock().add(key, revision.unwrap_or(u64::MAX), applied))
         };
         keys.iter().map(watch).collect()

@@ -51,7 +51,7 @@ impl Tracker {
         let totals = state.totals;
         let table = state
             .table
-            .get_or_insert_with(|| Table::new(pool, tenant, app.track_tenant(tenant), totals));
+            .get_or_insert_with(|| Table::new(pool, tenant, app.views().track_tenant(tenant), totals));
         table.set_client(connection, client);
 
         TrackingGuard {

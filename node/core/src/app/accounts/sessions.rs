@@ -2,14 +2,13 @@
 
 use kvfleet_api::{Code, access::bounds, account::Login, tenant::Access};
 
-use super::{AccountCall, AccountOptions, failure};
+use super::{AccountCall, AccountOptions, Accounts, failure};
 use crate::{
     app::{
         admission::active_tenant,
         blocking::blocking,
         failure::{not_applied, refusal, unexpected},
         principal::revoked,
-        service::App,
     },
     auth::{ClaimedTenant, Lane, SignedPair, TokenTemplate, Trust, random_u128, unix_seconds},
     limits::accounts::Bucket,
@@ -20,13 +19,13 @@ use crate::{
     },
 };
 
-impl App {
+impl Accounts {
     /// Counts a login against the rate limit of its tenant, which need not exist. Call this before any other work for it.
     ///
     /// # Errors
     /// `rate-limited`.
     pub fn count_login(&self, tenant: &str) -> Result<(), Failure> {
-        self.count_account_request(Bucket::Login(tenant.to_owned()))
+        self.count_request(Bucket::Login(tenant.to_owned()))
     }
 
     /// Starts a session in the tenant with this permanent id on this shard, which is `shard`. A missing tenant or user costs one hash,
@@ -47,16 +46,17 @@ impl App {
         let mut found = None;
         if let Some(id) = tenant {
             let view = self
+                .app
                 .group
                 .read_barrier(deadline)
                 .await
                 .map_err(|error| not_applied(error.into()))?
                 .view;
-            self.check_not_moved(&view, id)?;
+            self.app.check_not_moved(&view, id)?;
             if let Some(tenant) = active_tenant(&view, &login.tenant) {
                 let id = tenant.permanent_id();
                 let name = login.username.clone();
-                let user = blocking(&self.pools.points, id, deadline, move || view.user(id, &name)).await?;
+                let user = blocking(&self.app.pools.points, id, deadline, move || view.user(id, &name)).await?;
                 found = Some((tenant, user));
             }
         }

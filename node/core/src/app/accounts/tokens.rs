@@ -4,15 +4,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvfleet_api::account::Secret;
 
-use super::{AccountCall, TokenRequest, failure};
+use super::{AccountCall, Accounts, TokenRequest, failure};
 use crate::{
-    app::service::App,
     auth::{ClaimedTenant, TokenTemplate, Trust, hash_token, random_u128, random_uuid},
     protocol::problem::Failure,
     state::accounts::{AccountChange, CredentialId, Token},
 };
 
-impl App {
+impl Accounts {
     /// Creates a token for the caller's tenant, which is on `shard`.
     ///
     /// # Errors

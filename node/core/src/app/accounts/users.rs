@@ -4,14 +4,13 @@ use kvfleet_api::{Code, account::Secret};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    AccountCall, UserChange, failure,
+    AccountCall, Accounts, UserChange, failure,
     tokens::{new_id, to_ms, wall_clock},
 };
 use crate::{
     app::{
         action::{Action, Keys, Verb},
         failure::unexpected,
-        service::App,
     },
     auth::{HasherBusy, Lane},
     limits::accounts::{AttemptVerdict, LoginName},
@@ -22,7 +21,7 @@ use crate::{
     },
 };
 
-impl App {
+impl Accounts {
     /// Creates a user in the caller's tenant.
     ///
     /// # Errors
@@ -55,7 +54,7 @@ impl App {
         // Without admin rights, the only allowed change is the caller's own password, and only with the current one.
         if change.permissions.is_some() || change.current_password.is_none() {
             let action = Action::new(&tenant.name, Verb::Manage, Keys::None, 0);
-            let admitted = self.admit_part(call.admission.principal(), action, deadline).await;
+            let admitted = self.app.admit_part(call.admission.principal(), action, deadline).await;
             admitted.map_err(|denial| match denial.0.code {
                 Code::ScopeMissing if change.permissions.is_none() => {
                     Failure::new(Code::InvalidBody, "/current_password: is required to change your own password")
@@ -121,8 +120,8 @@ impl App {
         hash: Option<&PasswordHash>,
         deadline: Instant,
     ) -> Result<bool, Failure> {
-        let attempt = self.account_limits.attempt(name, password, hash);
-        match self.account_limits.check_attempt(&attempt) {
+        let attempt = self.limits.attempt(name, password, hash);
+        match self.limits.check_attempt(&attempt) {
             AttemptVerdict::Allowed => {}
             AttemptVerdict::KnownWrong => return Ok(false),
             AttemptVerdict::Throttled => return Err(failure::too_many_attempts()),
@@ -130,9 +129,9 @@ impl App {
         let verified = timeout_at(deadline, self.passwords.verify(lane, password, hash)).await;
         let is_match = verified.unwrap_or(Err(HasherBusy))?;
         if is_match {
-            self.account_limits.record_success(&attempt);
+            self.limits.record_success(&attempt);
         } else {
-            self.account_limits.record_failure(attempt);
+            self.limits.record_failure(attempt);
         }
         Ok(is_match)
     }

@@ -57,7 +57,8 @@ impl App {
         admitted_at: Option<u64>,
         is_wanted: impl Fn() -> bool,
     ) -> Result<WriteOutcome, Failure> {
-        self.pay_page_debt(write.tenant, page_debt::added_bytes(write), self.deadline(None)?)
+        self.page_debts
+            .pay(write.tenant, page_debt::added_bytes(write), self.deadline(None)?)
             .await;
         let swept = self.free_quota(write).await.map_err(failure::not_applied)?;
 

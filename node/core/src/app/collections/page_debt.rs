@@ -3,13 +3,19 @@
 //! Deleting a collection frees its quota at once. A tenant that keeps filling and deleting collections would otherwise outrun the
 //! background reaping, and fill the disk.
 
+use std::{collections::HashMap, sync::Arc};
+
 use tokio::time::Instant;
 
 use crate::{
-    app::{blocking::blocking, failure, service::App},
+    app::{
+        blocking::{ReadPools, blocking},
+        failure,
+    },
+    locked::Locked,
     protocol::problem::Failure,
-    raft::ForwardCost,
-    state::{Command, Operation, Response, TenantId, WorkLimit, Write},
+    raft::{ForwardCost, Group},
+    state::{Command, Operation, Response, TenantId, Views, WorkLimit, Write},
 };
 
 /// One page is reaped for this many added bytes. A sorted set with half-full pages adds one that often.
@@ -28,24 +34,42 @@ pub(in crate::app) fn added_bytes(write: &Write) -> u64 {
     write.all_operations().map(added).sum()
 }
 
-impl App {
+pub(in crate::app) struct PageDebts {
+    group: Group,
+    views: Views,
+    pools: Arc<ReadPools>,
+    /// The added bytes for which each tenant has not reaped pages yet. Has only tenants with unowned pages.
+    debts: Locked<HashMap<TenantId, u64>>,
+}
+
+impl PageDebts {
+    pub(in crate::app) fn new(group: Group, views: Views, pools: Arc<ReadPools>) -> Self {
+        let debts = Locked::default();
+        PageDebts {
+            group,
+            views,
+            pools,
+            debts,
+        }
+    }
+
     /// Takes at most half of the time until `deadline`. The next write pays the rest of the debt.
-    pub(in crate::app) async fn pay_page_debt(&self, tenant: TenantId, added_bytes: u64, deadline: Instant) {
+    pub(in crate::app) async fn pay(&self, tenant: TenantId, added_bytes: u64, deadline: Instant) {
         let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
-        let mut debt = self.change_page_debt(tenant, added_bytes.cast_signed());
+        let mut debt = self.change(tenant, added_bytes.cast_signed());
         while debt >= MIN_DEBT_BYTES && Instant::now() < deadline {
             // The write reports a failure that lasts.
             let Ok(removed) = self.reap_pages(tenant, deadline).await else {
                 return;
             };
-            debt = self.change_page_debt(tenant, -(u64::from(removed.max(1)) * BYTES_PER_PAGE).cast_signed());
+            debt = self.change(tenant, -(u64::from(removed.max(1)) * BYTES_PER_PAGE).cast_signed());
         }
     }
 
     /// Returns the new debt.
-    fn change_page_debt(&self, tenant: TenantId, bytes: i64) -> u64 {
+    fn change(&self, tenant: TenantId, bytes: i64) -> u64 {
         let view = self.views.peek();
-        let mut debts = self.page_debts.lock();
+        let mut debts = self.debts.lock();
         let debt = debts.entry(tenant).or_default();
         *debt = debt.saturating_add_signed(bytes);
         debts.retain(|tenant, _| view.has_pages_to_reap(*tenant));

@@ -12,7 +12,7 @@ use crate::{
     limits::scheduler::Work,
     protocol::problem::Failure,
     raft::{Barrier, ForwardCost, LeaderLocator, ReadPoint},
-    state::{Command, Exemption, KeyWatch, Operation, Tenant, TenantId, TenantWatch, TrackedTenant, WorkLimit, Write},
+    state::{Command, Exemption, Operation, Tenant, TenantId, WorkLimit, Write},
     storage::StoreError,
 };
 
@@ -54,20 +54,6 @@ impl App {
 
     pub fn leader(&self) -> LeaderLocator<'_> {
         self.group.leader_locator()
-    }
-
-    pub fn watch_key(&self, tenant: TenantId, key: &str) -> KeyWatch {
-        self.views.watch_key(tenant, key)
-    }
-
-    /// Takes a permanent id.
-    pub fn watch_tenant(&self, tenant: TenantId) -> TenantWatch {
-        self.views.watch_tenant(tenant)
-    }
-
-    /// Takes a permanent id.
-    pub fn track_tenant(&self, tenant: TenantId) -> TrackedTenant {
-        self.views.track_tenant(tenant)
     }
 
     /// Starts scheduling work for the tenant with this permanent id.

@@ -173,7 +173,7 @@ async fn compacted_start_revision_returns_410() {
             bytes: 1 << 20,
             retention: None,
         },
-        Box::new(client.member.app.views()),
+        Box::new(client.member.app.views().clone()),
         0,
         0,
     );
@@ -182,6 +182,7 @@ async fn compacted_start_revision_returns_410() {
     crate::state::ChangeSink::reset(&mut history, revision, 0);
     let port = DataPort {
         app: client.member.app.clone().with_feeds(feeds),
+        accounts: Accounts::new(client.member.app.clone()),
         auth: client.member.auth.clone(),
         metrics: RequestMetrics::default(),
         name: client.port.name.clone(),

@@ -12,7 +12,7 @@ use http_body_util::BodyExt;
 use kvfleet_api::{Code, access::TlsMode, error::Outcome};
 use tokio::{net::TcpListener, time::timeout};
 
-use super::{Client, DataPort, Relay, RequestMetrics, TEST_TIMEOUT, protocol, representations, server::TestServer, tls_client};
+use super::{Accounts, Client, DataPort, Relay, RequestMetrics, TEST_TIMEOUT, protocol, representations, server::TestServer, tls_client};
 use crate::{
     auth::tests::CLUSTER,
     http::{Server, serve_with_tls},
@@ -50,6 +50,7 @@ impl Shards {
         let port = |client: &Client, relay| {
             Arc::new(DataPort {
                 app: client.member.app.clone(),
+                accounts: Accounts::new(client.member.app.clone()),
                 auth: local.member.auth.clone(),
                 relay,
                 metrics: RequestMetrics::default(),
@@ -154,6 +155,7 @@ async fn token_without_a_shard_is_valid_on_another_only_without_forwarding() {
     let no_addresses: ShardAddresses = Box::new(|_| Vec::new());
     let port = Arc::new(DataPort {
         app: without_shard.member.app.clone(),
+        accounts: Accounts::new(without_shard.member.app.clone()),
         auth: local.member.auth.clone(),
         relay: Relay::new(1, Some((no_addresses, tls)), 10),
         metrics: RequestMetrics::default(),

@@ -10,6 +10,7 @@ async fn client_with_limit(limit: u16) -> Client {
     let client = Client::new().await;
     let port = Arc::new(DataPort {
         app: client.member.app.clone(),
+        accounts: Accounts::new(client.member.app.clone()),
         auth: client.member.auth.clone(),
         metrics: RequestMetrics::with_tenants(limit),
         name: Some(HeaderValue::from_static("m0")),

@@ -26,7 +26,7 @@ pub(super) async fn list(ctx: &mut RequestContext, tenant: &str) -> Result<Respo
         Page::parse(query, |text| text.parse().ok())
     })
     .await?;
-    let entries = ctx.port.app.audit(&call, page.after, page.read_limit()).await?;
+    let entries = ctx.port.accounts.audit(&call, page.after, page.read_limit()).await?;
     let describe = |entry: AuditEntry| EntryJson {
         revision: entry.revision,
         time: time::format(entry.time_ms),

@@ -28,7 +28,7 @@ pub(super) async fn login(ctx: &mut RequestContext) -> Result<Response, Failure>
     let text = read_body(ctx, &mut options).await?;
     let login = bodies::login(&text)?;
     let port = &ctx.port;
-    port.app.count_login(&login.tenant)?;
+    port.accounts.count_login(&login.tenant)?;
     // The body has been read and decoded, so the relay or another attempt gets a copy.
     ctx.head.headers.remove(header::CONTENT_ENCODING);
     ctx.body = RequestBody::new(Body::from(text), &ctx.head.headers);
@@ -44,7 +44,7 @@ pub(super) async fn login(ctx: &mut RequestContext) -> Result<Response, Failure>
     };
     respond(
         &port
-            .app
+            .accounts
             .login(login, tenant, &port.auth.trust(), port.relay.shard(), options)
             .await?,
     )
@@ -57,13 +57,13 @@ pub(super) async fn refresh(ctx: &mut RequestContext) -> Result<Response, Failur
     }
     let (call, ()) = admit(ctx, SELF_ALIAS, AccountVerb::Session, |_| Ok(())).await?;
     ctx.body.expect_empty().await?;
-    respond(&ctx.port.app.refresh(&call, &ctx.port.auth.trust()).await?)
+    respond(&ctx.port.accounts.refresh(&call, &ctx.port.auth.trust()).await?)
 }
 
 pub(super) async fn logout(ctx: &mut RequestContext) -> Result<Response, Failure> {
     let (call, ()) = admit(ctx, SELF_ALIAS, AccountVerb::Session, |_| Ok(())).await?;
     ctx.body.expect_empty().await?;
-    ctx.port.app.logout(&call).await?;
+    ctx.port.accounts.logout(&call).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

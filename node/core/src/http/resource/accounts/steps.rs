@@ -45,7 +45,7 @@ pub(super) async fn admit<T>(
     let mut query = ctx.query()?;
     let parameters = parse(&mut query)?;
     let options = options(ctx, query)?;
-    Ok((ctx.port.app.admit_account(&principal, tenant, verb, options).await?, parameters))
+    Ok((ctx.port.accounts.admit(&principal, tenant, verb, options).await?, parameters))
 }
 
 /// Reads a JSON body as UTF-8, and restarts the deadline, which the upload does not count against.

@@ -51,7 +51,7 @@ pub(super) async fn create(ctx: &mut RequestContext, tenant: &str) -> Result<Res
     let request = bodies::token(&read_body(ctx, &mut call.options).await?)?;
     let port = &ctx.port;
     let (token, secret) = port
-        .app
+        .accounts
         .create_token(&call, &port.auth.trust(), port.relay.shard(), request)
         .await?;
     Ok((StatusCode::CREATED, body::json(&describe(token, Some(secret)))?).into_response())
@@ -59,7 +59,7 @@ pub(super) async fn create(ctx: &mut RequestContext, tenant: &str) -> Result<Res
 
 pub(super) async fn list(ctx: &mut RequestContext, tenant: &str) -> Result<Response, Failure> {
     let (call, page) = admit(ctx, tenant, AccountVerb::Manage, |query| Page::parse(query, parse_id)).await?;
-    let tokens = ctx.port.app.tokens(&call, page.after, page.read_limit()).await?;
+    let tokens = ctx.port.accounts.tokens(&call, page.after, page.read_limit()).await?;
     page.respond(tokens, |token| format_id(token.id), |token| describe(token, None))
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn revoke(ctx: &mut RequestContext, tenant: &str, id: &str) -> 
     // A 204 for a name or a mistyped id would claim a revocation that has not happened.
     let id = parse_id(id).ok_or_else(|| reject::parameter("id", "must be the token's UUID, as GET /tokens lists it, not its name"))?;
     ctx.body.expect_empty().await?;
-    ctx.port.app.revoke_token(&call, id).await?;
+    ctx.port.accounts.revoke_token(&call, id).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -81,6 +81,6 @@ pub(super) async fn revoke_all(ctx: &mut RequestContext, tenant: &str) -> Result
         ));
     }
     ctx.body.expect_empty().await?;
-    ctx.port.app.revoke_all_tokens(&call).await?;
+    ctx.port.accounts.revoke_all_tokens(&call).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

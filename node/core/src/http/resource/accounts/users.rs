@@ -54,14 +54,14 @@ pub(super) async fn register(ctx: &mut RequestContext) -> Result<Response, Failu
     })
     .await?;
     let (name, password, permissions) = bodies::registration(&read_body(ctx, &mut call.options).await?)?;
-    let user = ctx.port.app.register(&call, name, &password, permissions).await?;
+    let user = ctx.port.accounts.register(&call, name, &password, permissions).await?;
     Ok((StatusCode::CREATED, body::json(&describe_user(user))?).into_response())
 }
 
 pub(super) async fn list(ctx: &mut RequestContext, tenant: &str) -> Result<Response, Failure> {
     let parse_cursor = |name: &str| check_name("", name).ok().map(|()| name.to_owned());
     let (call, page) = admit(ctx, tenant, AccountVerb::Manage, |query| Page::parse(query, parse_cursor)).await?;
-    let users = ctx.port.app.users(&call, page.after.clone(), page.read_limit()).await?;
+    let users = ctx.port.accounts.users(&call, page.after.clone(), page.read_limit()).await?;
     page.respond(users, |user| user.name.clone(), describe_user)
 }
 
@@ -69,7 +69,7 @@ pub(super) async fn update(ctx: &mut RequestContext, tenant: &str, name: &str) -
     let (mut call, ()) = admit(ctx, tenant, AccountVerb::UpdateUser(name), |_| Ok(())).await?;
     check_path_name(name)?;
     let change = bodies::user_change(&read_body(ctx, &mut call.options).await?)?;
-    let (id, permissions, created_at_ms) = ctx.port.app.update_user(&call, name, change).await?;
+    let (id, permissions, created_at_ms) = ctx.port.accounts.update_user(&call, name, change).await?;
     body::json(&describe(name.to_owned(), id, permissions, created_at_ms))
 }
 
@@ -77,7 +77,7 @@ pub(super) async fn delete(ctx: &mut RequestContext, tenant: &str, name: &str) -
     let (call, ()) = admit(ctx, tenant, AccountVerb::Revoke, |_| Ok(())).await?;
     check_path_name(name)?;
     ctx.body.expect_empty().await?;
-    ctx.port.app.delete_user(&call, name.to_owned()).await?;
+    ctx.port.accounts.delete_user(&call, name.to_owned()).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

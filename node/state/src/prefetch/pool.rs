@@ -1,4 +1,7 @@
 //! The threads that prefetch. Slow reads get many, because a disk needs a deep queue. Fast reads get few, because they only need a CPU.
+//!
+//! A job is a list of targets, which several threads read at once. One lock guards the queue and the counts of threads, and no thread holds
+//! it during a read. A job may be refused, cancelled or dropped at any time, because whoever needs a row reads it again.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -68,6 +71,7 @@ struct Job<T> {
 }
 
 impl<T> Job<T> {
+    /// Whether the [`Prefetch`] was dropped. A detached one sends a message first, and is then never checked again.
     fn is_cancelled(&mut self) -> bool {
         let received = self.keep.as_mut().map(oneshot::Receiver::try_recv);
         self.keep.take_if(|_| received == Some(Ok(())));
@@ -167,7 +171,10 @@ impl<T: Send + 'static> Pool<T> {
         }
     }
 
-    /// Activates one more thread if there is work for it. Each thread does the same before it reads.
+    /// Activates one more thread if there is work for it. Each thread does the same before it reads, so a caller starts at most one.
+    ///
+    /// The thread counts as active before the lock is released, so concurrent callers cannot exceed the limit. If no thread is added, the
+    /// work is not lost: an active thread checks the queue under the lock before it becomes idle.
     fn add_thread(self: &Arc<Self>, mut state: MutexGuard<'_, State<T>>) {
         if state.active >= state.wanted_threads().min(state.reading + state.queued) {
             return;
@@ -188,12 +195,18 @@ impl<T: Send + 'static> Pool<T> {
         {
             let mut state = self.state.lock();
             state.active -= 1;
+            // Another active thread takes over the queue. If there is none, no read is in progress, and dropping the jobs ends their waits.
             if state.active == 0 {
                 (state.jobs, state.queued, state.queued_bytes) = Default::default();
             }
         }
     }
 
+    /// The loop of a thread, which starts as active.
+    ///
+    /// 1. It reads targets until the queue is empty, or until too many threads are active. In the second case, the others empty the queue.
+    /// 2. It becomes idle, and waits for a wakeup. Any waiting thread may take one, because `idle + wakeups` counts them all.
+    /// 3. After [`IDLE_TIMEOUT`], it exits. It checks `wakeups` under the lock first, so a late wakeup is not lost.
     fn run(self: &Arc<Self>) {
         let mut state = self.state.lock();
         loop {
@@ -205,6 +218,7 @@ impl<T: Send + 'static> Pool<T> {
                 let more = target.map(&self.read).unwrap_or_default();
                 let took = started.elapsed().min(MAX_SAMPLE);
                 state = self.state.lock();
+                // A target that yields more targets was decoded or scanned, so its time is not that of one read.
                 if more.is_empty() {
                     state.mean = (state.mean * (SAMPLES - 1) + took) / SAMPLES;
                 }
@@ -226,7 +240,10 @@ impl<T: Send + 'static> Pool<T> {
         }
     }
 
-    /// Takes the most urgent target. That of a cancelled job is `None`.
+    /// Takes the most urgent target. That of a cancelled job is `None`, so that job also ends in [`Pool::finish`].
+    ///
+    /// Among requests, the search starts after the tenant that was served last, and wraps around. For example, if the tenants 1 and 2 have
+    /// the targets `a b c` and `x`, the order is `a x b c`.
     fn take(&self, state: &mut State<T>) -> Option<(JobId, Option<T>)> {
         // A job without targets has a read in progress, so few are skipped.
         let first_from = |order| {
@@ -256,7 +273,10 @@ impl<T: Send + 'static> Pool<T> {
         Some((id, if job.is_cancelled() { None } else { Some(target) }))
     }
 
-    /// Ends a read, and returns its job if that has finished.
+    /// Ends a read, and returns its job if that has finished. A job stays queued while it has a read in progress, which may add targets.
+    ///
+    /// `more` goes to the front of the job, so the rows of one log entry are taken before the next entry. It is accepted even if the
+    /// queue is full, but it counts against later jobs.
     fn finish(&self, state: &mut State<T>, id: JobId, more: Vec<T>) -> Option<Job<T>> {
         state.reading -= 1;
         self.count_queued(state, id.0, &more);

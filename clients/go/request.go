@@ -37,6 +37,8 @@ type request struct {
 	isWrite  bool
 	// ignoresTimeout is set once the cluster has rejected KV-Timeout as too long. The cluster's own limit is then shorter.
 	ignoresTimeout bool
+	// mayBeApplied is set once a copy of this write was sent whose outcome is unknown.
+	mayBeApplied bool
 }
 
 type response struct {
@@ -118,8 +120,8 @@ func (c *Client) roundTrip(ctx context.Context, via connection, r *request, limi
 	defer finish()
 
 	// A request that never got a connection had no effect. The type of the error does not prove that, because net/http may resend a request.
-	var connected atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	var connections atomic.Int32
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connections.Add(1) }}
 	attemptCtx, cancel := context.WithTimeout(httptrace.WithClientTrace(taskCtx, trace), limits.client)
 	defer cancel()
 
@@ -134,9 +136,13 @@ func (c *Client) roundTrip(ctx context.Context, via connection, r *request, limi
 	}
 
 	resp, err := exchange(via.transport, outgoing)
+	// If a reused connection breaks, net/http resends a write that has an idempotency key. It resends other writes only if it sent nothing.
+	if connections.Load() > 1 && r.header.Get(idempotencyHeader) != "" {
+		r.mayBeApplied = true
+	}
 	if err != nil {
 		failure := c.connectionFailure(ctx, attemptCtx, err)
-		failure.OutcomeUnknown = r.isWrite && connected.Load()
+		failure.OutcomeUnknown = r.isWrite && connections.Load() > 0
 		return nil, failure
 	}
 

@@ -39,6 +39,16 @@ func (c *Client) call(ctx context.Context, r *request, target any) error {
 
 // send sends a request, and retries it as [WithRetries] describes.
 func (c *Client) send(ctx context.Context, r *request) (*response, error) {
+	resp, err := c.attemptWithRetries(ctx, r)
+
+	// A copy without an effect says nothing about an earlier one, unless the server has evaluated the write itself.
+	if last := details(err); r.mayBeApplied && !last.isVerdict() {
+		last.OutcomeUnknown = true
+	}
+	return resp, err
+}
+
+func (c *Client) attemptWithRetries(ctx context.Context, r *request) (*response, error) {
 	if c.config.retryWindow <= 0 {
 		return c.attempt(ctx, r, timeouts{client: maxServerTimeout + 5*roundTripMargin})
 	}
@@ -50,7 +60,6 @@ func (c *Client) send(ctx context.Context, r *request) (*response, error) {
 
 	end := time.Now().Add(c.config.retryWindow)
 	var delays backoff
-	mayBeApplied := false
 	for {
 		resp, err := c.attempt(ctx, r, timeoutsUntil(end))
 		if err == nil {
@@ -58,7 +67,7 @@ func (c *Client) send(ctx context.Context, r *request) (*response, error) {
 		}
 
 		failure := details(err)
-		mayBeApplied = mayBeApplied || failure.OutcomeUnknown
+		r.mayBeApplied = r.mayBeApplied || failure.OutcomeUnknown
 		isSafe := isTransient(err)
 		if r.isWrite {
 			isSafe = failure.Retryable && (acceptsKey || !failure.OutcomeUnknown)
@@ -69,18 +78,20 @@ func (c *Client) send(ctx context.Context, r *request) (*response, error) {
 				continue
 			}
 		}
-
-		// An attempt without an effect says nothing about an earlier one, unless the server has evaluated the write itself.
-		if last := details(err); mayBeApplied && !last.isVerdict() {
-			last.OutcomeUnknown = true
-		}
 		return nil, err
 	}
 }
 
 // isVerdict reports whether the server has evaluated the write. It would have replayed an earlier attempt that it had applied.
 func (e *Error) isVerdict() bool {
-	return e.Code != "" && !e.Retryable && e.Status != http.StatusUnauthorized && e.Status != http.StatusForbidden
+	switch e.Code {
+	case ErrExists, ErrNotFound, ErrPreconditionFailed, ErrKindMismatch, ErrOutOfBounds,
+		"stale-timestamp", "conflict", "key-count-exceeded", "storage-quota-exceeded":
+		return true
+	default:
+		// The refusal may precede the lookup of the idempotency key, as for an expiry time that has passed between the attempts.
+		return false
+	}
 }
 
 // timeoutsUntil lets the server time out first, so that its response gives the outcome of a write.

@@ -13,3 +13,11 @@ find: "failure.Retryable && (acceptsKey || !failure.OutcomeUnknown)"
 replace: "failure.Retryable"
 check: [dev/pytest, clients/go/tests/test_go.py, -k, watch_and_lock]
 prepare: [[dev/cargo, build, --bin, kvnode]]
+---
+name: the-go-client-ignores-a-resent-write
+proves: the Go client reports an unknown outcome if net/http resends a write, and the copy is refused
+file: clients/go/request.go
+find: "connections.Load() > 1 &&"
+replace: "connections.Load() > 2 &&"
+check: [dev/pytest, clients/go/tests/test_go.py, -k, watch_and_lock]
+prepare: [[dev/cargo, build, --bin, kvnode]]

@@ -136,6 +136,45 @@ func TestOutcomeStaysUnknownWhenLaterAttemptsCannotConnect(t *testing.T) {
 	expect(t, errors.Is(err, kvfleet.ErrOutcomeUnknown), false)
 }
 
+func TestOutcomeIsUnknownWhenTheCopyOfNetHTTPIsRefused(t *testing.T) {
+	for name, refuse := range map[string]fault{
+		"rate limit": func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+			w.Header().Set("Retry-After", "3600")
+			http.Error(w, "slow down", http.StatusTooManyRequests)
+		},
+		"parameter": func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+			r.URL.RawQuery = "ack=none"
+			forward.ServeHTTP(w, r)
+		},
+		"token": func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+			r.Header.Del("Authorization")
+			forward.ServeHTTP(w, r)
+		},
+	} {
+		for _, window := range []time.Duration{0, timeout} {
+			t.Run(fmt.Sprint(name, " ", window), func(t *testing.T) {
+				ctx := testContext(t)
+				service := newProxy(t)
+				client := connectTo(t, service.URL, "acme", kvfleet.WithRetries(window))
+				// net/http resends a request only on a connection that it has used before.
+				must(client.Add(ctx, t.Name(), 1))
+
+				service.inject(func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+					service.inject(refuse)
+					loseResponse(w, r, forward)
+				})
+				err := errorOf(client.Add(ctx, t.Name(), 1, kvfleet.WithIdempotencyKey(t.Name())))
+				expect(t, service.count(http.MethodPost), 3)
+				expect(t, string(must(connect(t).Get(ctx, t.Name())).Value), "2")
+				expectError(t, err, kvfleet.ErrOutcomeUnknown)
+
+				err = errorOf(client.Add(ctx, t.Name(), 1, kvfleet.WithIdempotencyKey(t.Name()+"/refused")))
+				expect(t, err != nil && !errors.Is(err, kvfleet.ErrOutcomeUnknown), true)
+			})
+		}
+	}
+}
+
 func TestCloseEndsCallsAndGoroutines(t *testing.T) {
 	ctx := testContext(t)
 	client := connect(t)

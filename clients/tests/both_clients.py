@@ -97,6 +97,8 @@ class Proxy(ThreadingHTTPServer):
     """Forwards requests to a member. `rule(request, forward)` returns the response, or None to break the connection."""
 
     request_queue_size = 128
+    #: Whether a connection stays open after a response. Every response then needs a `Content-Length`.
+    keeps_alive = False
 
     def __init__(self, member):
         super().__init__(("127.0.0.1", 0), _Forwarder)
@@ -127,9 +129,11 @@ class Proxy(ThreadingHTTPServer):
 
 class _Forwarder(BaseHTTPRequestHandler):
     def handle_request(self):
+        self.close_connection = True
         content = self.rfile.read(int(self.headers.get("content-length", 0)))
         headers = dict(self.headers) | {"Accept-Encoding": "identity"}
         request = httpx.Request(self.command, self.server.member.url + self.path, headers=headers, content=content)
+        request.extensions["peer"] = self.client_address
         self.server.requests.append(request)
 
         def forward():
@@ -142,6 +146,9 @@ class _Forwarder(BaseHTTPRequestHandler):
         # The client may have gone, and the member may have stopped during an abandoned poll.
         with contextlib.suppress(OSError, httpx.TransportError):
             if (response := self.server.rule(request, forward)) is not None:
+                if self.server.keeps_alive:
+                    self.protocol_version = "HTTP/1.1"
+                    self.close_connection = False
                 self.send_response_only(response.status_code)
                 for name, value in response.headers.items():
                     if name != "transfer-encoding":

@@ -7,7 +7,7 @@ import httpx
 import pytest
 from harness.programs import TIMEOUT
 
-from kvfleet import AsyncClient, AsyncLock, Client, Lock, Refused
+from kvfleet import AsyncClient, AsyncLock, Client, Lock, Refused, Unreachable
 from test_session import DELETED, ENDPOINT, pair
 
 
@@ -66,6 +66,33 @@ def test_put_unless_revision(member, other, connect):
     client.put("a", "3", unless_revision=revision - 1)
     client.put("a", "4", if_exists=True)
     assert [record.value for page in client.pages(limit=1) for record in page.items] == [b"4"]
+
+
+READS = {
+    "get": lambda client: client.get("a"),
+    "get_many": lambda client: client.get_many(["a"]),
+    "whoami": lambda client: client.whoami(),
+    "export": lambda client: next(client.export_records()),
+    "watch": lambda client: next(client.watch("a", give_up_after=0.05)),
+    "changes": lambda client: next(client.changes(give_up_after=0.05)),
+}
+
+
+def test_only_a_write_without_a_response_has_an_unknown_outcome(other, proxy, proxied):
+    def failure(call):
+        with pytest.raises(Unreachable) as raised:
+            call(proxied)
+        return raised.value.outcome, "may have taken effect" in str(raised.value)
+
+    proxy.rule = lambda request, forward: forward() and None
+    assert {name: failure(read) for name, read in READS.items()} == dict.fromkeys(READS, ("not-applied", False))
+    for write in (lambda client: client.add("a", 1), lambda client: client.revoke_token("absent")):
+        assert failure(write) == ("unknown", True)
+    assert other.get("a").value == b"1"
+
+    proxy.rule = proxy.hang
+    for name in ("watch", "changes"):
+        assert failure(READS[name]) == ("not-applied", False)
 
 
 def test_watch_from_a_secret_follows_a_rotated_token(member, other, connect, tmp_path):

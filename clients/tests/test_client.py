@@ -90,8 +90,9 @@ def test_what_has_a_key_is_repeated_whatever_became_of_it(failure):
     assert "idempotency-key" not in requests[-1][1], "nothing is repeated, so nothing need be remembered"
 
 
-def test_an_attempt_without_effect_says_nothing_of_an_earlier_one():
-    client, requests = client_of(httpx.ReadError("broken"), problem("rate-limited", 429, {"retry-after": "60"}))
+@pytest.mark.parametrize(("code", "status"), [("rate-limited", 429), ("invalid-ttl", 400)])
+def test_an_attempt_without_effect_says_nothing_of_an_earlier_one(code, status):
+    client, requests = client_of(httpx.ReadError("broken"), problem(code, status, {"retry-after": "60"}, retryable=status == 429))
     with pytest.raises(Unreachable) as raised:
         client.repeating(10).add("a", 1)
     assert (raised.value.outcome, len(requests)) == ("unknown", 2)

@@ -10,7 +10,7 @@ import pytest
 from harness.programs import TIMEOUT, wait_for
 
 from both_clients import in_thread
-from kvfleet import AsyncClient, Client, Closed, Unreachable
+from kvfleet import AsyncClient, Client, Closed, LockLost, Unreachable
 from kvfleet import lock as protocol
 
 #: A TTL that outlasts every test, so that only a release or a removal frees the lock.
@@ -99,7 +99,7 @@ def test_holder_learns_of_a_lost_record_and_leaves_its_successor(other, proxy, p
         request.getfixturevalue("renews_often")
         proxy.rule = lambda request, forward: proxy.hang() if "since" in request.url.params else forward()
 
-    with proxied.lock("leader", ttl=LONG) as lock:
+    with pytest.raises(LockLost, match="another holder"), proxied.lock("leader", ttl=LONG) as lock:
         wait_for("the poll", proxy.polls)
         if successor:
             other.put("leader", successor)
@@ -107,6 +107,33 @@ def test_holder_learns_of_a_lost_record_and_leaves_its_successor(other, proxy, p
             other.delete("leader")
         await_loss(lock)
     assert getattr(other.get("leader"), "value", None) == successor
+
+
+def test_block_raises_for_a_loss_that_only_the_release_notices(other, proxy, proxied):
+    proxy.rule = lambda request, forward: proxy.hang() if "since" in request.url.params else forward()
+    with pytest.raises(LockLost, match="another holder"), proxied.lock("leader", ttl=LONG) as lock:
+        wait_for("the poll", proxy.polls)
+        other.delete("leader")
+        with other.lock("leader", ttl=LONG):
+            assert lock.held
+
+
+def test_loss_does_not_hide_the_exception_of_the_block(other, proxied):
+    with pytest.raises(KeyError, match="lost the lock 'leader'"), proxied.lock("leader", ttl=LONG) as lock:
+        other.delete("leader")
+        await_loss(lock)
+        raise KeyError("of the block")
+
+
+def test_release_in_the_block_is_no_loss_even_if_its_response_is_lost(other, proxy, proxied):
+    def lose_deletion(request, forward):
+        response = forward()
+        return None if request.method == "DELETE" and response.is_success else response
+
+    proxy.rule = lose_deletion
+    with proxied.lock("leader", ttl=LONG) as lock:
+        lock.release()
+    assert other.get("leader") is None
 
 
 def test_lost_responses_neither_lose_the_lock_nor_change_its_number(other, proxy, proxied, renews_often):
@@ -128,7 +155,7 @@ def test_holder_is_told_while_the_server_hangs_and_never_holds_again(other, prox
     monkeypatch.setattr(protocol, "_RENEW_AFTER", 1 / LONG)
     monkeypatch.setattr(protocol, "_LOST_AFTER", 2 / LONG)
     resumed = threading.Event()
-    with proxied.lock("leader", ttl=LONG) as lock:
+    with pytest.raises(LockLost, match="in time"), proxied.lock("leader", ttl=LONG) as lock:
         proxy.rule = lambda request, forward: forward() if resumed.wait(TIMEOUT) else None
         await_loss(lock)
         resumed.set()
@@ -181,7 +208,7 @@ def test_cancelled_acquisition_removes_its_record(member, other, proxy):
 
 
 def test_close_ends_a_held_lock_and_leaves_its_record(other, proxied):
-    with proxied.lock("leader", ttl=LONG) as lock:
+    with pytest.raises(LockLost, match="closed"), proxied.lock("leader", ttl=LONG) as lock:
         proxied.close()
         await_loss(lock)
     assert other.get("leader")

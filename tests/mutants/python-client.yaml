@@ -13,3 +13,43 @@ find: "candidate.sent_at = now\n            return revision"
 replace: "candidate.sent_at = time.monotonic()\n            return revision"
 prepare: [[make, programs]]
 check: [dev/pytest, clients/tests/test_lock.py, -x, -k, 80_percent]
+---
+name: python-child-uses-the-connections-of-its-parent
+proves: a forked child of a Python program opens its own connections
+file: clients/python/src/kvfleet/forks.py
+find: "        pid = os.getpid()"
+replace: "        pid = next(iter(self._values))"
+prepare: [[make, programs]]
+check: [dev/pytest, clients/tests/test_fork.py, -x, -k, own_connection and blocking]
+---
+name: python-child-holds-the-lock-of-its-parent
+proves: a forked child neither holds nor releases a Python lock of its parent
+file: clients/python/src/kvfleet/lock.py
+find: "self._fencing_number is not None and self._pid != os.getpid()"
+replace: "False"
+prepare: [[make, programs]]
+check: [dev/pytest, clients/tests/test_fork.py, -x, -k, neither_holds and blocking]
+---
+name: python-child-refreshes-the-session-of-its-parent
+proves: only the process that has logged in uses the refresh token
+file: clients/python/src/kvfleet/session.py
+find: "if self._pid != os.getpid():"
+replace: "if False:"
+prepare: [[make, programs]]
+check: [dev/pytest, clients/tests/test_fork.py, -x, -k, only_the_parent_refreshes]
+---
+name: python-lock-block-hides-a-loss
+proves: the block of a Python lock raises if the lock was lost
+file: clients/python/src/kvfleet/lock.py
+find: "raise LockLost(message)"
+replace: "return"
+prepare: [[make, programs]]
+check: [dev/pytest, clients/tests/test_lock.py, -x, -k, only_the_release_notices]
+---
+name: python-revocation-counts-as-a-read
+proves: a repeatable write of the Python client has an unknown outcome if its response is lost
+file: clients/python/src/kvfleet/connection.py
+find: 'if is_read or request.method == "GET":'
+replace: 'if is_read or is_repeatable or request.method == "GET":'
+prepare: [[make, programs]]
+check: [dev/pytest, clients/tests/test_both_clients.py, -x, -k, only_a_write_without_a_response]

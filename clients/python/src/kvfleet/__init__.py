@@ -9,7 +9,7 @@ from .account_types import AuditEntry, Caller, CreatedToken, Listing, Rule, Toke
 from .async_client import AsyncClient, AsyncLock
 from .changes import AsyncChanges, Changes
 from .client import Client, Lock
-from .errors import Closed, Error, Refused, Unexpected, Unreachable
+from .errors import Closed, Error, LockLost, Refused, Unexpected, Unreachable
 from .operations import Check, Operation
 from .transfer import AsyncExport, Export
 from .types import (
@@ -63,6 +63,7 @@ __all__ = [
     "KeyState",
     "Listing",
     "Lock",
+    "LockLost",
     "Operation",
     "Page",
     "Patched",

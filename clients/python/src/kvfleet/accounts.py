@@ -134,8 +134,8 @@ class AccountCalls(Calls):
     async def _call(self, method: str, url: str, body: Any = None, *, is_repeatable: bool = False, **query: Any) -> httpx.Response:
         """Sends a request without an ``Idempotency-Key``, which these endpoints reject."""
         headers = {"authorization": f"Bearer {self._connection.token}".encode()} if self._connection.token else {}
-        request = self._connection.runtime.build_request(method, url, params=query or None, headers=headers, json=body)  # type: ignore[arg-type]
-        return await self._connection.send_request(request, is_read=is_repeatable or method == "GET")
+        request = self._connection.runtime.build_request(method, url, params=query or None, headers=headers, json=body)
+        return await self._connection.send_request(request, is_repeatable=is_repeatable)
 
     async def _call_naming_tenant(self, method: str, url: str, body: Any = None) -> httpx.Response:
         """Sends a request whose path names no tenant. ServiceAccount and OIDC tokens name none either, so they need `tenant`."""

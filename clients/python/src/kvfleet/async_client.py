@@ -28,9 +28,6 @@ from .transfer import AsyncExport
 from .types import Imported, Page, Record
 from .watch import AsyncWatch
 
-#: Each waiting feed needs a connection. The server limits the number of feeds.
-_FEED_LIMITS = httpx.Limits(max_connections=None)
-
 
 class AsyncClient(BaseClient[httpx.AsyncClient], RecordCalls, BulkCalls, AccountCalls):
     """A client for one tenant, with the methods, arguments and errors of `Client`. The tasks of one event loop may share it.
@@ -108,7 +105,7 @@ class AsyncClient(BaseClient[httpx.AsyncClient], RecordCalls, BulkCalls, Account
 
     @staticmethod
     def _new_runtime(http: httpx.AsyncClient, options: dict[str, Any] | None) -> Runtime:
-        return AsyncioRuntime(http, None if options is None else functools.partial(httpx.AsyncClient, limits=_FEED_LIMITS, **options))
+        return AsyncioRuntime(http, None if options is None else functools.partial(httpx.AsyncClient, **options))
 
     @staticmethod
     def _request_hook(hook: Callable[[httpx.Request], None]) -> Callable[[httpx.Request], object]:
@@ -118,13 +115,14 @@ class AsyncClient(BaseClient[httpx.AsyncClient], RecordCalls, BulkCalls, Account
         return call
 
 
-class AsyncLock(LockState):
-    """Like `Lock`. A background task renews it, so code that blocks the event loop can lose the lock."""
+class AsyncLock(LockState[asyncio.Event]):
+    """Like `Lock`. A background task renews it, so code that blocks the event loop can lose the lock.
 
-    def _prepare(self) -> None:
-        #: Set when the lock is lost or released. While the event loop is blocked, only `held` is up to date.
-        self.lost = asyncio.Event()
-        self._loop: asyncio.AbstractEventLoop | None = None
+    While the event loop is blocked, `held` is up to date, but `lost` is not.
+    """
+
+    _event_type = asyncio.Event
+    _loop: asyncio.AbstractEventLoop | None = None
 
     def _notify_lost(self) -> None:
         # `held` may notice the loss in a worker thread, but only the loop's own thread may set the event.
@@ -151,5 +149,5 @@ class AsyncLock(LockState):
         await self.acquire()
         return self
 
-    async def __aexit__(self, *_: object) -> None:
-        await self.release()
+    async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        await self._leave_block(error)

@@ -10,21 +10,30 @@ from typing import Any
 
 import httpx
 
+from .forks import PerProcess, refuse_inherited_http
 from .runtime import Runtime, Signal, Task
 
 #: Maximum seconds that `close` waits for background tasks to end.
 _CLOSE_TIMEOUT = 0.25
+#: Each waiting feed needs a connection. The server limits the number of feeds.
+_FEED_LIMITS = httpx.Limits(max_connections=None)
 
 
 class AsyncioRuntime(Runtime):
-    """`new_http` creates the HTTP client that all feeds share. Without it, they use `http`."""
+    """`new_http` creates the HTTP client that all feeds share, and those of a forked child. Without it, feeds use `http`."""
 
-    def __init__(self, http: httpx.AsyncClient, new_http: Callable[[], httpx.AsyncClient] | None) -> None:
-        super().__init__(http)
-        self._http = http
-        self._feed_http = http if new_http is None else new_http()
+    def __init__(self, http: httpx.AsyncClient, new_http: Callable[..., httpx.AsyncClient] | None) -> None:
+        super().__init__()
+        self._pool = PerProcess(http, new_http or refuse_inherited_http)
+        self._feed_pool = self._pool
+        if new_http is not None:
+            self._feed_pool = PerProcess(new_http(limits=_FEED_LIMITS), lambda: new_http(limits=_FEED_LIMITS))
         #: The event loop keeps only weak references to tasks.
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = PerProcess[set[asyncio.Task[None]]](set(), set)
+
+    @property
+    def _http(self) -> httpx.AsyncClient:
+        return self._pool.get()
 
     async def _send(self, request: httpx.Request, options: dict[str, Any]) -> httpx.Response:
         response = await self._http.send(request, **options)
@@ -58,24 +67,27 @@ class AsyncioRuntime(Runtime):
     def start[T](self, work: Callable[[], Awaitable[T]]) -> Task[T]:
         task = Task(work)
         running = asyncio.create_task(task.run(), name="kvfleet")
-        self._tasks.add(running)
-        running.add_done_callback(self._tasks.discard)
+        tasks = self._tasks.get()
+        tasks.add(running)
+        running.add_done_callback(tasks.discard)
         task.cancel = running.cancel
         return task
 
     def for_feed(self, stop: Signal) -> Runtime:
         other = copy.copy(self)
         other._stops = [*self._stops, stop]
-        other._http = self._feed_http
+        other._pool = self._feed_pool
         return other
 
     async def close(self) -> None:
         self._closed.set()
+        tasks = self._tasks.get()
         try:
-            if self._tasks:
-                await asyncio.wait(self._tasks, timeout=_CLOSE_TIMEOUT)
+            if tasks:
+                await asyncio.wait(tasks, timeout=_CLOSE_TIMEOUT)
         finally:
-            for task in self._tasks:
+            for task in tasks:
                 task.cancel()
-            await self._http.aclose()
-            await self._feed_http.aclose()
+            for pool in (self._pool, self._feed_pool):
+                if http := pool.peek():
+                    await http.aclose()

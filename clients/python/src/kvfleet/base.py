@@ -40,7 +40,7 @@ class BaseClient[Http: (httpx.Client, httpx.AsyncClient)](ABC):
 
         `ca` has the only certificates to trust: PEM text, or a file that is read for each new connection. Without it, the system's roots
         apply. `http` is an HTTP client of your own: for its proxies, limits and time limits. It also decides which certificates to trust.
-        Feeds then share its connections.
+        Feeds then share its connections, and a forked child cannot use the client.
         Raises ValueError when `endpoint` is no URL of a tenant.
         """
         endpoint = endpoint.strip().rstrip("/")
@@ -70,7 +70,7 @@ class BaseClient[Http: (httpx.Client, httpx.AsyncClient)](ABC):
     @staticmethod
     @abstractmethod
     def _new_runtime(http: Http, options: dict[str, Any] | None) -> Runtime:
-        """Creates the runtime. `options` are for the HTTP clients of feeds, and None if `http` is the caller's."""
+        """Creates the runtime. `options` are for the HTTP clients of feeds and of forked children, and None if `http` is the caller's."""
 
     @staticmethod
     @abstractmethod

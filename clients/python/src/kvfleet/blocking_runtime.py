@@ -14,6 +14,7 @@ from typing import Any
 
 import httpx
 
+from .forks import PerProcess, refuse_inherited_http
 from .runtime import Runtime, Signal, Task
 
 
@@ -42,16 +43,23 @@ class AsAsync[T](AsyncIterator[T]):
 
 
 class BlockingRuntime(Runtime):
-    """`new_http` creates the HTTP client of each feed. Without it, feeds share `http`, and their polls cannot be aborted."""
+    """`new_http` creates the HTTP client of each feed, and that of a forked child.
+
+    Without it, feeds share `http`, and their polls cannot be aborted.
+    """
 
     def __init__(self, http: httpx.Client, new_http: Callable[[], httpx.Client] | None) -> None:
-        super().__init__(http)
-        self._http = http
+        super().__init__()
+        self._pool = PerProcess(http, new_http or refuse_inherited_http)
         self._new_http = new_http
-        self._feed: _FeedConnection | None = None
+        self._feed: PerProcess[_FeedConnection] | None = None
+
+    @property
+    def _http(self) -> httpx.Client:
+        return self._pool.get()
 
     async def _send(self, request: httpx.Request, options: dict[str, Any]) -> httpx.Response:
-        response = (self._feed or self._http).send(request, **options)
+        response = (self._feed.get() if self._feed else self._http).send(request, **options)
         if not response.is_success:
             response.read()
         return response
@@ -85,7 +93,7 @@ class BlockingRuntime(Runtime):
     def start[T](self, work: Callable[[], Awaitable[T]]) -> Task[T]:
         task = Task(work)
         if self._feed is not None:
-            task.cancel = self._feed.abort
+            task.cancel = self._feed.get().abort
 
         # The context carries the caller's trace, for example.
         context = contextvars.copy_context()
@@ -93,19 +101,28 @@ class BlockingRuntime(Runtime):
         return task
 
     def for_feed(self, stop: Signal) -> Runtime:
-        if self._new_http is None:
+        new_http = self._new_http
+        if new_http is None:
             return self.stopped_by(stop)
 
+        stops = [*self._stops, stop]
+        feed = PerProcess(_FeedConnection(new_http(), stops), lambda: _FeedConnection(new_http(), stops))
+
+        def close() -> None:
+            if connection := feed.peek():
+                connection.close()
+
         other = copy.copy(self)
-        other._stops = [*self._stops, stop]
-        other._feed = _FeedConnection(self._new_http(), other._stops)
+        other._stops = stops
+        other._feed = feed
         # A program may drop a feed without closing it.
-        weakref.finalize(other, other._feed.close)
+        weakref.finalize(other, close)
         return other
 
     async def close(self) -> None:
         self._closed.set()
-        self._http.close()
+        if http := self._pool.peek():
+            http.close()
 
 
 class _FeedConnection:

@@ -12,6 +12,7 @@ import httpx
 from . import arguments, envelopes
 from .bulk import BulkCalls
 from .connection import LONG_TIMEOUT, Connection, read_body
+from .errors import reading
 from .retries import Retrier
 from .runtime import Signal
 from .streams import AsyncStream, Stream
@@ -58,7 +59,8 @@ class Feed:
         """Waits for the next change. After any exception, another call continues without a gap."""
         self._connection.runtime.ensure_open()
         while not self._waiting:
-            await self._fetch(deadline)
+            with reading():
+                await self._fetch(deadline)
         change, self.revision = self._waiting.popleft()
         return change
 

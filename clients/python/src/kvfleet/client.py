@@ -146,6 +146,8 @@ class Client(BaseClient[httpx.Client]):
 
         `holder` is the name that others see in the record, by default the host name. If the holder dies, the lock is free within `ttl`
         seconds. If requests fail for `give_up_after` seconds, the acquisition raises the last error. None means no limit.
+
+        If the lock is lost during a ``with`` block, the end of the block raises `LockLost`, unless the block raises an exception itself.
         """
         return Lock(self._connection, key, holder=holder, ttl=ttl, give_up_after=give_up_after)
 
@@ -181,7 +183,8 @@ class Client(BaseClient[httpx.Client]):
         """Logs in to the endpoint's tenant, which must be named rather than ``@me``. Returns a client for the new session.
 
         It shares this client's connections, and refreshes the session before its access token expires and after a 401. It does not keep
-        the password: once the session has ended, requests fail with 401. Refused: ``login-failed``, ``rate-limited``.
+        the password: once the session has ended, requests fail with 401. A forked child does not refresh the session, so it must log in
+        itself. Refused: ``login-failed``, ``rate-limited``.
         """
         return self._with(run(AccountCalls(self._connection)._login(username, password)))
 
@@ -208,12 +211,10 @@ class Client(BaseClient[httpx.Client]):
         return hook
 
 
-class Lock(LockState):
+class Lock(LockState[threading.Event]):
     """One acquisition of a lock; see `Client.lock`. Background threads renew it and watch its record."""
 
-    def _prepare(self) -> None:
-        #: Set when the lock is lost or released. A loss is reported before the record can have expired.
-        self.lost = threading.Event()
+    _event_type = threading.Event
 
     def _notify_lost(self) -> None:
         self.lost.set()
@@ -240,5 +241,5 @@ class Lock(LockState):
         self.acquire()
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.release()
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        run(self._leave_block(error))

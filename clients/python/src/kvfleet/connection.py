@@ -13,7 +13,7 @@ import httpx
 
 from . import arguments, transport
 from .credentials import TokenSource
-from .errors import Unexpected
+from .errors import Unexpected, reading
 from .runtime import Runtime
 
 #: The server's wait for a change, plus the round trip.
@@ -62,10 +62,14 @@ class Connection:
             escaped = key.replace("\\", "\\\\").replace('"', '\\"')
             request.headers["idempotency-key"] = f'"{escaped}"'
 
-        return await self.send_request(request, is_read=is_read or method == "GET")
+        return await self.send_request(request, is_read=is_read)
 
-    async def send_request(self, request: httpx.Request, *, is_read: bool) -> httpx.Response:
-        return await transport.send(self.runtime, request, is_read=is_read, within=self.within, auth=self.auth)
+    async def send_request(self, request: httpx.Request, *, is_read: bool = False, is_repeatable: bool = False) -> httpx.Response:
+        """Sends a request. Every GET is a read. A repeatable write is retried like a read, but its outcome can be unknown."""
+        if is_read or request.method == "GET":
+            with reading():
+                return await transport.send(self.runtime, request, is_read=True, within=self.within, auth=self.auth)
+        return await transport.send(self.runtime, request, is_read=is_repeatable, within=self.within, auth=self.auth)
 
     def request(
         self,

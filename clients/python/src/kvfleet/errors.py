@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+from collections.abc import Iterator
 from typing import Any
 
 import httpx
@@ -12,6 +14,19 @@ UNKNOWN = "unknown"
 
 _DOUBT = "; a write may have taken effect: read before you repeat it"
 _PROXY_LIMIT = "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once"
+
+# A member sends these only after it has looked up the idempotency key. Any other refusal may precede the lookup.
+_VERDICTS = {
+    "key-exists",
+    "key-not-found",
+    "precondition-failed",
+    "stale-timestamp",
+    "kind-mismatch",
+    "out-of-bounds",
+    "conflict",
+    "key-count-exceeded",
+    "storage-quota-exceeded",
+}
 
 
 class Error(Exception):
@@ -29,10 +44,19 @@ class Error(Exception):
     outcome: str = UNKNOWN
     #: Seconds to wait before the call is repeated, where the server says so.
     retry_after: float | None = None
+    #: Whether the message warns of an unknown outcome.
+    _warns = False
 
     def __init__(self, detail: str) -> None:
         super().__init__(detail)
         self.detail = detail
+
+    def __str__(self) -> str:
+        return super().__str__() + (_DOUBT if self._warns and self.outcome == UNKNOWN else "")
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # The default calls the constructor with the message, but the subclasses take other arguments.
+        return Exception.__new__, (type(self), *self.args), vars(self)
 
     def ends_a_read_for_now(self) -> bool:
         """Whether a read that failed in this way may find an answer soon."""
@@ -71,15 +95,15 @@ class Refused(Error):
         self.limit = problem.get("limit")
         self.trace_id = problem.get("trace_id")
         # With a revision the write stands, and waits for members that are late.
-        in_doubt = problem.get("outcome") not in (None, NOT_APPLIED) and self.current_revision is None
-        super().__init__(f"{problem.get('detail', '')} ({self.code}){_DOUBT if in_doubt else ''}")
+        self._warns = problem.get("outcome") not in (None, NOT_APPLIED) and self.current_revision is None
+        super().__init__(f"{problem.get('detail', '')} ({self.code})")
         self.detail = problem.get("detail", "")
 
     def ends_a_read_for_now(self) -> bool:
         return self.status in (429, 503)
 
     def is_verdict(self) -> bool:
-        return not self.retryable and self.status not in (401, 403)
+        return self.code in _VERDICTS
 
 
 class Unexpected(Error):
@@ -98,12 +122,14 @@ class Unexpected(Error):
 
 
 class Unreachable(Error):
-    """The connection failed or was too slow. `outcome` is ``unknown`` unless nothing was sent."""
+    """The connection failed or was too slow. `outcome` is ``unknown`` unless the request was a read, or was never sent."""
+
+    _warns = True
 
     def __init__(self, cause: httpx.RequestError) -> None:
         never_sent = isinstance(cause, (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout))
         said = str(cause) or type(cause).__name__
-        super().__init__(f"the request to the server failed: {said}{'' if never_sent else _DOUBT}")
+        super().__init__(f"the request to the server failed: {said}")
         self.retryable = True
         self.outcome = NOT_APPLIED if never_sent else UNKNOWN
 
@@ -111,8 +137,22 @@ class Unreachable(Error):
         return True
 
 
+class LockLost(Error):
+    """The lock of a ``with`` block was lost before the block ended, so another holder may have worked at the same time."""
+
+
 class Closed(RuntimeError):
     """A call was made on a closed client, or a `close` or `release` ended an acquisition. It is no `Error`, because no retry helps."""
+
+
+@contextlib.contextmanager
+def reading() -> Iterator[None]:
+    """Marks the error of a block that only reads as ``not-applied``."""
+    try:
+        yield
+    except Error as error:
+        error.outcome = NOT_APPLIED
+        raise
 
 
 def refusal(response: httpx.Response) -> Error:

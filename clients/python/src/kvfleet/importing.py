@@ -66,7 +66,7 @@ async def _send(connection: Connection, chunk: Chunk, on_conflict: str) -> Impor
     headers = {"content-type": "application/x-ndjson"}
     # Not `Connection.send`, because an import refuses an `Idempotency-Key`.
     request = connection.request("POST", "import", query=query, headers=headers, content=chunk.body())
-    response = await connection.send_request(request, is_read=chunk.last_key is None)
+    response = await connection.send_request(request, is_repeatable=chunk.last_key is None)
     return read_body(response, lambda text: _imported(json.loads(text)))
 
 

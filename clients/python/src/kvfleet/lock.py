@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import dataclasses
 import functools
 import json
 import math
+import os
 import secrets
 import socket
+import threading
 import time
 from abc import ABC, abstractmethod
 from datetime import datetime, timedelta
@@ -16,7 +19,8 @@ from datetime import datetime, timedelta
 from . import arguments
 from .bulk import BulkCalls
 from .connection import Connection
-from .errors import NOT_APPLIED, Closed, Error, Refused
+from .errors import NOT_APPLIED, Closed, Error, LockLost, Refused
+from .forks import PerProcess
 from .records import RecordCalls
 from .retries import Retrier, log
 from .runtime import Signal, Task
@@ -41,6 +45,7 @@ _MAX_TTL = timedelta(days=3650).total_seconds()
 
 _RECORD_GONE = "its record is gone or belongs to another holder"
 _TOO_LATE = "no renewal succeeded in time"
+_INHERITED = "it belongs to the parent process"
 
 
 @dataclasses.dataclass
@@ -54,6 +59,10 @@ class _Candidate:
     revision: int | None = None
     #: Set when the latest attempt to create the record has ended.
     attempt: Signal | None = None
+    #: Whether a deletion with an unknown outcome may have removed the record.
+    may_be_deleted: bool = False
+    #: Whether the removal found that something else had removed or replaced the record.
+    was_gone: bool = False
 
     def owns(self, record: Record) -> bool:
         try:
@@ -62,8 +71,10 @@ class _Candidate:
             return False
 
 
-class LockState(ABC):
+class LockState[Event: (threading.Event, asyncio.Event)](ABC):
     """The state of `Lock` and `AsyncLock`."""
+
+    _event_type: type[Event]
 
     def __init__(
         self,
@@ -92,11 +103,11 @@ class LockState(ABC):
         self._fencing_number: int | None = None
         self._valid_until = -math.inf
         self._removal: Task[None] | None = None
-        self._prepare()
-
-    @abstractmethod
-    def _prepare(self) -> None:
-        """Creates the event `lost`."""
+        #: The reason for a loss. A release is no loss.
+        self._loss: str | None = None
+        self._lost: PerProcess[Event] = PerProcess(self._event_type(), self._event_type)
+        #: The process that acquires the lock.
+        self._pid: int | None = None
 
     @abstractmethod
     def _notify_lost(self) -> None:
@@ -105,11 +116,22 @@ class LockState(ABC):
     @property
     def held(self) -> bool:
         """Whether this object holds the lock. It compares the clock itself, so it is also right immediately after a pause."""
-        if self._fencing_number is None:
+        if self._fencing_number is None or self._is_inherited:
             return False
-        if time.monotonic() >= self._valid_until:
-            self._lose(_TOO_LATE)
+        self._check_for_loss()
         return not self._ended.is_set
+
+    @property
+    def lost(self) -> Event:
+        """An event that is set when the lock is lost or released. A loss is reported before the record can have expired."""
+        event = self._lost.get()
+        if self._is_inherited:
+            event.set()
+        return event
+
+    @property
+    def _is_inherited(self) -> bool:
+        return self._fencing_number is not None and self._pid != os.getpid()
 
     @property
     def fencing_number(self) -> int:
@@ -130,6 +152,9 @@ class LockState(ABC):
             limit = min(max(timeout, _REQUEST_TIME), math.inf if limit is None else limit)
         retrier = Retrier(self._active, limit)
 
+        # Forked processes may all have a copy of this object, and each of them needs its own id.
+        self._candidate = _Candidate()
+        self._pid = os.getpid()
         self._is_acquiring = True
         try:
             while not await self._try_to_hold(retrier):
@@ -209,7 +234,6 @@ class LockState(ABC):
     async def _withdraw(self) -> None:
         """Removes the record that a failed or cancelled acquisition may have written."""
         candidate = self._candidate
-        self._candidate = _Candidate()
         if candidate.sent_at is not None or (candidate.attempt and not candidate.attempt.is_set):
             runtime = self._connection.runtime
             removal = runtime.start(functools.partial(self._remove_or_warn, candidate))
@@ -274,8 +298,18 @@ class LockState(ABC):
         except Error as error:
             log.warning("cannot watch the lock %r, so only a renewal notices its removal: %s", self._key, error)
 
+    def _check_for_loss(self) -> None:
+        """Notices a loss that the renewal has not had time to report."""
+        if time.monotonic() >= self._valid_until:
+            self._lose(_TOO_LATE)
+        try:
+            self._connection.runtime.ensure_open()
+        except Closed as error:
+            self._lose(str(error))
+
     def _lose(self, reason: str) -> None:
         if not self._ended.is_set:
+            self._loss = reason
             self._end()
             log.warning("lost the lock %r: %s", self._key, reason)
 
@@ -285,11 +319,28 @@ class LockState(ABC):
 
     # Release
 
-    async def _release(self) -> None:
-        self._end()
-        if self._fencing_number is None:
+    async def _leave_block(self, error: BaseException | None) -> None:
+        """Releases the lock at the end of a ``with`` block, and reports a loss. `error` is the exception of the block."""
+        await self._release()
+        reason = self._loss or (_RECORD_GONE if self._candidate.was_gone else None)
+        if reason is None:
             return
 
+        message = f"lost the lock {self._key!r}: {reason}"
+        if error is None:
+            raise LockLost(message)
+        error.add_note(message)
+
+    async def _release(self) -> None:
+        if self._is_inherited:
+            self._loss = _INHERITED
+            return
+        if self._fencing_number is None:
+            self._end()
+            return
+
+        self._check_for_loss()
+        self._end()
         runtime = self._connection.runtime
         if self._removal is None:
             # A task, so that a cancellation of the caller does not leave the record behind.
@@ -313,10 +364,13 @@ class LockState(ABC):
             try:
                 await RecordCalls(self._connection).delete(self._key, if_revision=revision)
                 return
-            except Refused as error:
+            except Error as error:
+                if error.outcome != NOT_APPLIED:
+                    candidate.may_be_deleted = True
                 if error.code != "precondition-failed":
                     raise
             revision = await self._read_revision(candidate, self._connection)
+        candidate.was_gone = not candidate.may_be_deleted
 
     # Requests
 

@@ -16,6 +16,7 @@ from typing import Any
 import httpx
 
 from .errors import Closed
+from .forks import PerProcess
 
 
 class Signal:
@@ -23,21 +24,22 @@ class Signal:
 
     def __init__(self) -> None:
         self.is_set = False
-        self._callbacks: set[Callable[[], object]] = set()
+        #: The callbacks of a parent process would abort its connections.
+        self._callbacks = PerProcess[set[Callable[[], object]]](set(), set)
 
     def set(self) -> None:
         self.is_set = True
-        for callback in self._callbacks.copy():
+        for callback in self._callbacks.get().copy():
             callback()
 
     def subscribe(self, callback: Callable[[], object]) -> None:
         """Calls `callback` at least once when the flag is set, or now if it already is."""
-        self._callbacks.add(callback)
+        self._callbacks.get().add(callback)
         if self.is_set:
             callback()
 
     def unsubscribe(self, callback: Callable[[], object]) -> None:
-        self._callbacks.discard(callback)
+        self._callbacks.get().discard(callback)
 
 
 class Task[T]:
@@ -72,11 +74,15 @@ class Task[T]:
 class Runtime(ABC):
     """Sends requests, waits and starts tasks. Deadlines are values of `time.monotonic`."""
 
-    def __init__(self, http: httpx.Client | httpx.AsyncClient) -> None:
-        self.build_request = http.build_request
+    def __init__(self) -> None:
         self._closed = Signal()
         #: If one of these is set, `send`, `wait`, `sleep` and `interruptible` raise `Closed`.
         self._stops = [self._closed]
+
+    @property
+    @abstractmethod
+    def _http(self) -> httpx.Client | httpx.AsyncClient:
+        """The HTTP client of this process."""
 
     @abstractmethod
     async def _send(self, request: httpx.Request, options: dict[str, Any]) -> httpx.Response: ...
@@ -103,6 +109,9 @@ class Runtime(ABC):
     @abstractmethod
     async def close(self) -> None:
         """Stops all background work, and closes the connections."""
+
+    def build_request(self, method: str, url: str, **parts: Any) -> httpx.Request:
+        return self._http.build_request(method, url, **parts)
 
     def stopped_by(self, stop: Signal) -> Runtime:
         """Returns a runtime that also ends with `stop`."""

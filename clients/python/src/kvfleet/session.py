@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
 import threading
 import time
 from asyncio import CancelledError
@@ -34,6 +35,7 @@ class Session(TokenSource):
     def __init__(self, runtime: Runtime, refresh_url: str, login: httpx.Response) -> None:
         self._runtime = runtime
         self._refresh_url = refresh_url
+        self._pid = os.getpid()
         #: The end of the refresh in flight, if there is one.
         self._refreshing: Signal | None = None
         #: Held only while a caller claims the refresh, never during I/O.
@@ -41,6 +43,10 @@ class Session(TokenSource):
         self._accept(login)
 
     async def renew(self, stale: str) -> None:
+        if self._pid != os.getpid():
+            # If a forked child used the refresh token too, the server would end the parent's session.
+            return
+
         deadline = time.monotonic() + _REFRESH_TIMEOUT
         own = Signal()
         while (refreshing := self._claim(own)) is not own:

@@ -15,7 +15,8 @@ import httpx
 from . import envelopes
 from .blocking_runtime import run
 from .connection import LONG_TIMEOUT, Connection
-from .errors import Error, Unexpected, Unreachable, refusal
+from .errors import Error, Unexpected, Unreachable, reading, refusal
+from .forks import PerProcess
 from .headers import stated_revision
 from .parts import join
 from .transport import Backoff, send_once
@@ -36,7 +37,8 @@ class ExportReader:
         self._start_after = start_after
         self._connection = connection
         self._query = query if prefix is None else {"prefix": prefix} | query
-        self._lines: _Lines | None = None
+        #: The open response. A forked child requests the rest itself.
+        self._lines = PerProcess[_Lines | None](None, lambda: None)
         self._is_over = False
         #: Records of the current response, to compare with the count in its last line.
         self._count = 0
@@ -45,7 +47,8 @@ class ExportReader:
 
     def rewind(self, reached: str | None) -> None:
         """Continues after an earlier value of `reached`."""
-        self.reached, self._lines, self._is_over = reached, None, False
+        self.reached, self._is_over = reached, False
+        self._lines.set(None)
 
     async def _next_record(self) -> Record | None:
         """Returns the next record, or None after the last one. After any exception, another call requests the rest again."""
@@ -54,9 +57,10 @@ class ExportReader:
         may_reconnect = True
         while not self._is_over:
             try:
-                return await self._read()
+                with reading():
+                    return await self._read()
             except BaseException as error:
-                self._lines = None
+                self._lines.set(None)
                 if not isinstance(error, Error):
                     raise
                 if error.status == 401 and may_reconnect:
@@ -72,11 +76,13 @@ class ExportReader:
     async def _read(self) -> Record | None:
         if self._gap:
             raise self._gap
-        if self._lines is None:
-            self._lines = await self._open()
+        lines = self._lines.get()
+        if lines is None:
+            lines = await self._open()
+            self._lines.set(lines)
             self._count = 0
         parts: list[str] = []
-        while (line := await self._lines.read()) is not None:
+        while (line := await lines.read()) is not None:
             try:
                 sent = envelopes.members(line.decode(), raw=("value",))
                 if "end" not in sent and sent.get("part", sent.get("parts", 0)) != len(parts):
@@ -89,8 +95,8 @@ class ExportReader:
                     record = dataclasses.replace(record, value=join(record, parts))
             except (ValueError, LookupError, TypeError) as cause:
                 self._end(line, cause)
-                await self._lines.drain()
-                self._lines = None
+                await lines.drain()
+                self._lines.set(None)
                 return None
             self.reached = record.key
             self._count += 1

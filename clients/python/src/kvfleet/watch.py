@@ -9,7 +9,7 @@ from . import arguments
 from .bulk import BulkCalls
 from .changes import Feed
 from .connection import Connection
-from .errors import Refused
+from .errors import Refused, reading
 from .retries import Retrier
 from .runtime import Signal
 from .streams import AsyncStream, Stream
@@ -45,7 +45,8 @@ class KeyWatch:
     async def _read(self, deadline: float) -> KeyState:
         # The feed continues at the revision of the read. That of the record may have left the history.
         calls = BulkCalls(self._connection)
-        found = await self._retrier.call(lambda: calls.get_many([self._key], consistency="linearizable"), deadline)
+        with reading():
+            found = await self._retrier.call(lambda: calls.get_many([self._key], consistency="linearizable"), deadline)
         self._feed._skip_to(found.revision)
         self._needs_read = False
         return KeyState(found.items[0], found.items[0].revision) if found.items else KeyState(None, found.revision)

@@ -20,6 +20,8 @@ from both_clients import in_thread
 from kvfleet import Client, Refused, Rule, Unreachable
 from kvfleet.trust import trusting
 
+pytestmark = pytest.mark.interop
+
 PASSWORD = "correct horse battery"
 ISSUER = {"name": "kubernetes", "url": "https://kubernetes.default.svc", "audience": "kvfleet/storage/prod"}
 

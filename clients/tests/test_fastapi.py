@@ -5,7 +5,10 @@ import subprocess
 import time
 
 import httpx
+import pytest
 from harness.programs import TIMEOUT, background, free_ports, tool, wait_for
+
+pytestmark = pytest.mark.interop
 
 
 def test_service_with_open_watches_exits_after_sigterm_and_releases_its_lock(member, other):

@@ -1,7 +1,6 @@
 """Both Python clients watch a key, stop when they are closed, and report a server that stays unreachable."""
 
 import asyncio
-import os
 import socket
 import time
 
@@ -70,7 +69,7 @@ def test_watch_reads_again_after_410_and_yields_only_a_different_state(other, pr
     assert waiting.result(TIMEOUT) == (b"new", revision)
 
 
-@pytest.mark.skipif(os.environ.get("KVFLEET_SIZE", "quick") == "quick", reason="a member needs 14 s to fill and trim its history")
+@pytest.mark.slow
 def test_watch_recovers_when_a_member_has_trimmed_its_history(connect, tmp_path):
     with Group(tmp_path, [{"name": "acme", "quota": {"storage": "2Mi"}}]) as group:
         client = connect(group.endpoint(), group.token()).repeating(TIMEOUT)

@@ -3,7 +3,6 @@
 import base64
 import hashlib
 import itertools
-import os
 import random
 import time
 from collections import Counter
@@ -11,9 +10,10 @@ from collections import Counter
 import pytest
 from backups.bucket import CUT, DROP, error
 from harness.programs import free_ports, wait_for
+from harness.sizes import IS_FULL
 
 DENIED, SLOW_DOWN = error(403, "AccessDenied"), error(503, "SlowDown")
-INCREMENTS, TENANTS = int(os.environ.get("KVFLEET_INCREMENTS", "15000")), int(os.environ.get("KVFLEET_TENANTS", "20"))
+INCREMENTS, TENANTS = (500_000, 1000) if IS_FULL else (15_000, 20)
 
 
 def test_bucket_with_object_lock_gets_checksums_and_another_gets_none(site, bucket):
@@ -106,7 +106,7 @@ def test_transfer_continues_after_an_object_fails_for_seconds(site, bucket):
 
 
 def test_bucket_that_fails_three_in_ten_requests_and_stalls(site, bucket):
-    stall, rng = int(os.environ.get("KVFLEET_STALL_SECONDS", "0")), random.Random(0)
+    stall, rng = 60 if IS_FULL else 0, random.Random(0)
     site.put(**{f"k{number}": rng.randbytes(1_000_000 if stall else 1000) for number in range(100 if stall else 5)})
     expected, stalled_until, faults = site.records(), {}, {}
 
@@ -159,7 +159,7 @@ def test_old_increments_are_not_listed(site, bucket):
     names = [
         f"changes/{position(age + 1)}_{position(age)}_{time_ms - 5000 * age}_00000000_000000.point.ndjson.zst" for age in range(INCREMENTS)
     ]
-    newest, copies = int(os.environ.get("KVFLEET_SINCE_COPY", "720")), int(os.environ.get("KVFLEET_COPIES", "2"))
+    newest, copies = 720, 2
     for age in (newest + (INCREMENTS - newest) * number // (copies - 1) for number in range(copies)):
         names += [name for number in range(TENANTS) for name in copy(f"t{number}.{100 + number}", age)]
     bucket.load({f"{timeline}/{name}": b"" for name in names}, age=60)

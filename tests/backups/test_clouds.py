@@ -13,6 +13,8 @@ from backups.bucket import CREDENTIALS, Bucket, error
 from harness.programs import background, free_ports, tool, wait_for
 from harness.servers import server_tls
 
+pytestmark = pytest.mark.interop
+
 ACCOUNT, KEY = "kvfleet", base64.b64encode(b"not-a-secret").decode()
 
 

@@ -12,8 +12,9 @@ from pathlib import Path
 import pytest
 from backups.site import IDENTITY, RECIPIENT, REFUSED, flip, parse
 from harness.programs import TIMEOUT, wait_for
+from harness.sizes import scaled
 
-FLIPS = int(os.environ.get("KVFLEET_FLIPS", "8"))
+FLIPS = scaled(quick=8, full=200)
 
 
 def manifests(site):

@@ -89,10 +89,17 @@ class Cluster(Shards):
         return [{"tenants": checked(shard.call("GET", "tenants")), "moves": shard.moves()} for shard in self.shards]
 
 
+def own_network() -> str:
+    """Returns the first half of loopback addresses. The workers of one pytest run get consecutive ones, so that no two are equal."""
+    worker = os.environ.get("PYTEST_XDIST_WORKER")
+    number = os.getppid() + int(worker.removeprefix("gw")) if worker else os.getpid()
+    return f"127.{2 + number % 250}"
+
+
 class ReplicatedCluster(Cluster):
     """Two shards of three members. Their logs store the peer port, so it is fixed, and concurrent runs differ in their addresses."""
 
-    network = f"127.{2 + os.getpid() % 250}"
+    network = own_network()
     peer_port = 17_946
 
     def __init__(self, kvnode: Path, home: Path, recorded: Any = None, flags: Sequence[str] = ()) -> None:

@@ -5,9 +5,12 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
 import yaml
 from harness.programs import ROOT
 from metrics import reference
+
+pytestmark = pytest.mark.interop
 
 DASHBOARD = json.loads((ROOT / "charts/kvfleet/monitoring/dashboard.json").read_text())
 QUERIES = {panel["title"]: panel["targets"][0]["expr"] for panel in DASHBOARD["panels"]}

@@ -13,6 +13,7 @@ import pytest
 from harness.group import Group
 from harness.programs import built
 from harness.shards import Shards
+from harness.sizes import IS_FULL, scaled, seeds
 from model import values
 from model.moves import AllShards, Mover
 from model.paging import Crossings
@@ -90,7 +91,7 @@ def each(runs, action):
         try:
             action(run)
         except Exception:
-            print(f"To repeat: KVFLEET_SEED={run.seed} make test-model")
+            print(f"To repeat: KVFLEET_SEED={run.seed} dev/pytest tests/model/test_model.py")
             raise
         finally:
             run.writer.target.close()
@@ -118,9 +119,9 @@ def compact_log_and_tables(group, shard):
     shard.revision = target.read("keys").json()["revision"]
 
 
-def check(group, seeds):
+def check(group, batch):
     shard = Shard(group.request("GET", "keys").json()["revision"])
-    runs = [Run(group, shard, seed) for seed in seeds]
+    runs = [Run(group, shard, seed) for seed in batch]
     with phase("writes and feed"):
         each(runs, lambda run: run.seed % 2 or run.write_thresholds())
         each(runs, lambda run: run.crossings.prepare())
@@ -179,29 +180,30 @@ def check_moves(shards, run):
         way()
 
 
-def seed_batches(size, time_share):
-    first, seconds = int(os.environ.get("KVFLEET_SEED") or 0), int(os.environ.get("KVFLEET_SECONDS") or 0)
-    end, started = first + int(os.environ.get("KVFLEET_SEEDS") or (10**9 if seconds else 1)), time.monotonic()
-    for start in range(first, end, size):
-        seeds = range(start, min(end, start + size))
-        print(f"seeds {seeds[0]} to {seeds[-1]}", flush=True)
-        yield seeds
-        if 0 < seconds * time_share < time.monotonic() - started:
+def seed_batches(length, full_seconds):
+    """Yields batches of seeds. A full run continues until `full_seconds` have passed, unless KVFLEET_SEED selects its seeds."""
+    is_timed = IS_FULL and not os.environ.get("KVFLEET_SEED")
+    deadline = time.monotonic() + scaled(quick=0, full=full_seconds)
+    all_seeds = itertools.count() if is_timed else seeds(1)
+    for batch in itertools.batched(all_seeds, length, strict=False):
+        print(f"seeds {batch[0]} to {batch[-1]}", flush=True)
+        yield batch
+        if is_timed and time.monotonic() > deadline:
             break
 
 
 def test_every_way_out_returns_what_was_written(tmp_path):
-    for seeds in seed_batches(SEEDS_PER_GROUP, time_share=0.8):
-        names = ["ballast", *(f"seed-{seed}{suffix}" for seed in seeds for suffix in ("", "-copy"))]
+    for batch in seed_batches(SEEDS_PER_GROUP, full_seconds=480):
+        names = ["ballast", *(f"seed-{seed}{suffix}" for seed in batch for suffix in ("", "-copy"))]
         tenants = [{"name": name, "limits": LIMITS} for name in names]
-        with Group(tmp_path / str(seeds[0]), tenants, size=3, flags=FLAGS, redis=True) as group:
-            check(group, seeds)
+        with Group(tmp_path / str(batch[0]), tenants, size=3, flags=FLAGS, redis=True) as group:
+            check(group, batch)
         shutil.rmtree(group.directory)
 
 
 def test_moves_change_no_record(tmp_path):
     with Shards(tmp_path, count=3, flags=[PAGING]) as shards:
-        for (seed,) in seed_batches(1, time_share=0.2):
+        for (seed,) in seed_batches(1, full_seconds=120):
             tenant = shards.new_tenant(seed % 3, f"seed-{seed}", **LIMITS)
             # The shards may still be reaping the pages of an earlier seed.
             with phase("moves"):

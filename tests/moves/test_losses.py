@@ -1,13 +1,12 @@
 """A shard returns to an earlier state around a move. Each command gives the right records, or refuses and names the choices.
 
-The tenant `acme` moves from shard 1 to shard 0. KVFLEET_MOVES sets the number of random cases, and KVFLEET_SEED their first seed.
+The tenant `acme` moves from shard 1 to shard 0. KVFLEET_SEED repeats a random case.
 """
 
 import collections
 import contextlib
 import itertools
 import json
-import os
 import random
 import re
 from concurrent.futures import ThreadPoolExecutor
@@ -15,13 +14,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness.programs import TIMEOUT, wait_for
 from harness.shards import Shards
+from harness.sizes import IS_FULL, seeds
 from moves.site import Site, now
 from moves.stepping import STEPS, stopped_after, stored
 from moves.volumes import rolled_back, save
 
 SOURCE, TARGET = 1, 0
 MOMENTS = ["start", *STEPS[1:], "finish"]
-SIZE = os.environ.get("KVFLEET_SIZE", "full")
 slow = pytest.mark.slow
 
 
@@ -126,7 +125,7 @@ def test_tenant_that_is_lost_before_its_new_full_copy_is_restored(site, is_seen,
     else:
         assert "its writes after" in site.run("restore").stderr
     assert site.shards[site.shards.shard_of("acme")].report("acme")["usage"]["keys"] == 2
-    if SIZE != "quick":
+    if IS_FULL:
         site.back_up()
         assert site.exported("acme") == site.states[0][1]["acme"]
 
@@ -310,7 +309,6 @@ class LossyMove:
 def test_either_shard_loses_entries_at_any_step(tmp_path):
     # Any 16 consecutive seeds have each step on both sides.
     cases = list(itertools.product([SOURCE, TARGET], MOMENTS))
-    first, count = int(os.environ.get("KVFLEET_SEED", "0")), int(os.environ.get("KVFLEET_MOVES", "200" if SIZE == "long" else "16"))
 
     def run(seed):
         rng, (side, lost_at) = random.Random(seed), cases[seed % len(cases)]
@@ -322,6 +320,6 @@ def test_either_shard_loses_entries_at_any_step(tmp_path):
             raise AssertionError(f"seed {seed}: shard {side} returned from {lost_at} to {saved_at}: {failure}") from failure
 
     with ThreadPoolExecutor(6) as pool:
-        runs = [pool.submit(run, seed) for seed in range(first, first + count)]
+        runs = [pool.submit(run, seed) for seed in seeds(16)]
     print(*filter(None, (one.exception() for one in runs)), sep="\n")
     print(collections.Counter(one.result() for one in runs))

@@ -15,5 +15,5 @@ find: "if replaces {"
 replace: "if replaces && !matches!(row, LoadedRow::Absent) {"
 prepare: [[make, programs], [dev/cargo, build, --bin, model-client]]
 check: [dev/pytest, tests/model, -k, moves_change]
-environment: {KVFLEET_SEEDS: "4"}
+environment: {KVFLEET_SIZE: quick, KVFLEET_SCALE: "4"}
 minutes: 10

@@ -5,5 +5,5 @@ find: "if let Some(missing) = missing_proof(state) {"
 replace: "if let Some(missing) = None::<String> {"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/model/lives]
-environment: {KVFLEET_SEED: "5", KVFLEET_STEPS: "7"}
+environment: {KVFLEET_SEED: "5", KVFLEET_SIZE: quick}
 minutes: 10

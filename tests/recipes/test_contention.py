@@ -25,16 +25,16 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.programs import ROOT, TIMEOUT
+from harness.sizes import scaled
 from recipes.programs import Program, build_go, code, running
 from recipes.service import Service, three_members
 
-IS_QUICK = os.environ.get("KVFLEET_SIZE", "quick") == "quick"
 SEED = int(os.environ.get("KVFLEET_SEED") or random.randrange(1 << 32))
-ROUNDS = 4 if IS_QUICK else 34
-KILLS = 1 if IS_QUICK else 8
+ROUNDS = scaled(quick=4, full=34)
+KILLS = scaled(quick=1, full=8)
 #: How often each kind of contender is paused, and how often it holds the lock for longer than the TTL.
-PAUSES = 1 if IS_QUICK else 3
-LONG_HOLDS = 0 if IS_QUICK else 1
+PAUSES = scaled(quick=1, full=3)
+LONG_HOLDS = scaled(quick=0, full=1)
 TTL = 2
 #: The kind of each contender.
 KINDS = {"go-1": "go", "go-2": "go", "blocking": "blocking", "asyncio": "asyncio", "rust-1": "rust", "rust-2": "rust"}
@@ -246,7 +246,7 @@ def test_holders_exclude_each_other_and_the_store_rejects_stale_writes(tmp_path,
     assert [write for write in contest.writes if not write.is_accepted] == stale, "the store must reject exactly the stale writes"
     assert len(stale) >= PAUSES * len(set(KINDS.values()))
     assert {KINDS[write.tenure.contender] for write in stale} == set(KINDS.values())
-    assert hand_overs >= (20 if IS_QUICK else 200)
+    assert hand_overs >= scaled(quick=20, full=200)
 
     fences = [{write.fence for write in contest.writes if write.tenure is tenure} for tenure in tenures]
     assert all(len(numbers) == 1 for numbers in fences), "a renewal changed the fencing number"

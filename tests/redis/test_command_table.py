@@ -7,7 +7,7 @@ from harness.programs import ROOT
 from harness.redis_server import redis_server
 from harness.redis_wire import Wire
 
-pytestmark = pytest.mark.needs_redis
+pytestmark = pytest.mark.interop
 
 #: Redis 7.2 has added an option to these.
 NEWER_ARITY = {"zrank": ":-3", "zrevrank": ":-3"}

@@ -1,4 +1,4 @@
-"""A sync that exits with 0 leaves equal data, whatever happens to the servers meanwhile. KVFLEET_SEED and KVFLEET_SEEDS select runs."""
+"""A sync that exits with 0 leaves equal data, whatever happens to the servers meanwhile. KVFLEET_SEED repeats a run."""
 
 import contextlib
 import itertools
@@ -12,12 +12,11 @@ from harness.programs import TIMEOUT, wait_for
 from harness.redis_migration import Migration, connect, contents, send
 from harness.redis_server import redis_server
 from harness.shards import Shards
+from harness.sizes import seeds
 from moves import volumes
 from moves.site import Site
 
-from .concurrent.episode import seeds
-
-pytestmark = pytest.mark.needs_redis
+pytestmark = pytest.mark.interop
 
 PROGRAMS = ["redis-7.0", "redis-6.2", "redis-8", "valkey-server", "kvrocks"]
 WRITES = ["SET s{0} {1}", "SET t{0} {1} EX 9000", "LPUSH l{0} {1}", "HSET h{0} f {1}", "SADD m{0} {1}", "ZADD z{0} {1} m", "XADD x{0} * f {1}"]
@@ -134,7 +133,7 @@ def disturb_comparison(_scenario, sync, rng, events):
             yield from events
 
 
-@pytest.mark.parametrize("seed", seeds(quick=1, full=10, long=200))
+@pytest.mark.parametrize("seed", seeds(quick=1, full=10))
 def test_disturbed_sync_fails_or_is_equal(seed, tmp_path):
     # With this offset, the only seed of the quick size rolls the target back during a follow.
     rng, program = random.Random(seed + 18), PROGRAMS[seed % len(PROGRAMS)]

@@ -1,7 +1,6 @@
 """Commands, transactions and scripts that are too large for one log entry."""
 
 import hashlib
-import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -9,8 +8,10 @@ from harness.programs import wait_for
 from harness.redis_group import RedisGroup
 from harness.redis_server import redis_server
 from harness.redis_wire import Wire
+from harness.sizes import scaled
 
-ELEMENTS = 1_000_000 if os.environ.get("KVFLEET_SIZE") == "long" else 120_000
+#: The tests need a multiple of 2,000.
+ELEMENTS = 2_000 * scaled(60)
 #: With these absent keys, any write takes several entries.
 READ_MANY = ["EXISTS", *(f"absent:{number}" for number in range(10_000))]
 
@@ -76,7 +77,7 @@ def test_cache_renames_many_keys_but_refuses_more_than_its_quota(node):
     assert wire.pipeline("DBSIZE", "GET k0") == [":10001", b"v" * 60]
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 class TestTimeWindows:
     """A transaction and then a script each remove a tenth of a large collection."""
 

@@ -1,13 +1,11 @@
 """Scripts see the libraries and the globals of Redis 7.0."""
 
-import os
 import random
 
 import pytest
 from harness.redis_group import RedisGroup
 from harness.redis_server import redis_server
-
-IS_QUICK = os.environ.get("KVFLEET_SIZE") == "quick"
+from harness.sizes import IS_FULL, seeds
 
 #: Prints values exactly, because a reply drops fractions and ends at nil. Sorts by digest, because Redis compares strings by its locale.
 SHOW = """
@@ -210,18 +208,18 @@ def random_script(rng):
     return f"math.randomseed({numbers(rng, 1)[0]}) return {{{', '.join(draws)}}}"
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_environment_is_that_of_redis(client, reference):
     flagged = [f"#!{line}{code}" for line in SHEBANGS for code in ("", "\nreturn 1", "\n\nerror('text')", "\nreturn +")]
     assert_same_replies(client, reference, [script.replace("~ ", "\n") for script in ENVIRONMENT] + flagged)
 
 
-@pytest.mark.needs_redis
-@pytest.mark.parametrize("seed", range(1 if IS_QUICK else 10))
+@pytest.mark.interop
+@pytest.mark.parametrize("seed", seeds(quick=1, full=10))
 @pytest.mark.parametrize("generate", [bit_script, struct_script, cmsgpack_script, cjson_script, random_script])
 def test_random_input_gets_the_results_of_redis(client, reference, generate, seed):
     rng = random.Random(seed)
-    assert_same_replies(client, reference, [generate(rng) for _ in range(100 if IS_QUICK else 300)])
+    assert_same_replies(client, reference, [generate(rng) for _ in range(300 if IS_FULL else 100)])
 
 
 def test_libraries_return_known_results(client):
@@ -291,7 +289,7 @@ def test_encoder_output_is_bounded(client):
         assert "20 MiB of memory" in reply
 
 
-@pytest.mark.parametrize("count", [7999] if IS_QUICK else [5000, 7990, 7999])
+@pytest.mark.parametrize("count", [5000, 7990, 7999] if IS_FULL else [7999])
 def test_command_takes_all_that_unpack_returns(client, count):
     script = "local call = redis.call return {call('rpush', 'a', unpack(ARGV)), redis.pcall('rpush', 'b', 'first', unpack(ARGV))}"
     assert client.eval(script, 0, *range(count)) == [count, count + 1]

@@ -19,7 +19,7 @@ AFTER_LOGIN = [
 DISABLED = ["MODULE LIST", "FUNCTION LIST", "FCALL f 0", "DUMP key", "DEBUG SLEEP 0", "BGSAVE", "ACL LIST", "MEMORY DOCTOR"]
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_refusals_have_the_words_of_redis(tenant, tmp_path):
     disabled = [word for command in DISABLED for word in ("--rename-command", command.split()[0], "")]
     with redis_server(tmp_path, "--requirepass", tenant.token, *disabled) as reference:
@@ -37,7 +37,7 @@ def test_refusals_have_the_words_of_redis(tenant, tmp_path):
         compare(["HELLO 3", "GET key"])
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 @pytest.mark.parametrize("quota", ["quotaKeys", "quotaStorage"])
 def test_full_tenant_has_the_error_of_a_full_redis(new_tenant, tmp_path, quota):
     with redis_server(tmp_path, "--maxmemory", "1") as reference:

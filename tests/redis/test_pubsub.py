@@ -30,7 +30,7 @@ def transcript(server, protocol):
     return replies
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_subscriptions_and_their_setting_equal_those_of_redis(tenant, tmp_path, protocol):
     with redis_server(tmp_path) as redis:

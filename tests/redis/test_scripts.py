@@ -170,7 +170,7 @@ def raw_replies(address, commands):
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_scripts_get_the_replies_of_redis(node, tmp_path, protocol):
     tenant, [port], log = node.new_tenant(), free_ports(1), tmp_path / "redis.log"
     sha = hashlib.sha1(b"return ARGV").hexdigest()

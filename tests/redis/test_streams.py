@@ -24,7 +24,7 @@ STORED = {
 }
 
 
-@pytest.fixture(params=["kvnode", pytest.param("redis", marks=pytest.mark.needs_redis)])
+@pytest.fixture(params=["kvnode", pytest.param("redis", marks=pytest.mark.interop)])
 def server(request, tmp_path):
     """Runs a test against Redis too, which verifies its expectations."""
     if request.param == "kvnode":

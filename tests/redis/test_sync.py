@@ -8,7 +8,7 @@ from harness.programs import TIMEOUT
 from harness.redis_migration import Migration, assert_equal, connect, send
 from harness.redis_server import redis_server
 
-pytestmark = pytest.mark.needs_redis
+pytestmark = pytest.mark.interop
 
 LATER = int(time.time() + 86400) * 1000
 MANY = " ".join(map(str, range(1200)))

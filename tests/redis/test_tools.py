@@ -14,7 +14,7 @@ import pytest
 from harness.programs import TIMEOUT, background, free_ports, repeatedly, tool, wait_for
 from harness.redis_wire import Wire
 
-pytestmark = pytest.mark.needs_redis
+pytestmark = pytest.mark.interop
 
 #: All tests of redis-benchmark except XADD and the longer LRANGEs.
 BENCHMARKS = "PING_INLINE,PING_MBULK,SET,GET,INCR,LPUSH,RPUSH,LPOP,RPOP,SADD,HSET,SPOP,ZADD,ZPOPMIN,LRANGE_100,MSET"

@@ -85,7 +85,7 @@ def on_both(tenant, tmp_path):
     return compare
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 class TestLikeRedis:
     @pytest.mark.parametrize("protocol", "23")
     def test_options_and_their_errors(self, on_both, protocol):

@@ -4,7 +4,10 @@ import os
 import re
 import subprocess
 
+import pytest
 from harness.programs import ROOT
+
+pytestmark = pytest.mark.interop
 
 
 def demo(tmp_path, **variables):

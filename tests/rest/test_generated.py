@@ -12,6 +12,8 @@ import httpx
 import pytest
 from harness import member as members
 
+pytestmark = pytest.mark.interop
+
 #: It has its own virtual environment, because it needs an older httpx than the tests.
 GENERATOR = "openapi-python-client==0.29.1" if sys.version_info >= (3, 11) else "openapi-python-client<0.29"
 

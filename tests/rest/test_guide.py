@@ -26,6 +26,8 @@ import pytest
 from harness import member as members
 from harness.manuals import CURRENT
 
+pytestmark = pytest.mark.interop
+
 VARIES = {
     "used",
     "revision",

@@ -15,8 +15,9 @@ from harness.programs import free_ports
 IMAGE = os.environ.get("KVNODE_IMAGE")
 
 
-@pytest.mark.skipif(not IMAGE, reason="`make test-image` names the image")
+@pytest.mark.image
 def test_the_image_answers_at_the_port_that_the_guide_publishes(tmp_path):
+    assert IMAGE, "set KVNODE_IMAGE to the image to test"
     page = (members.ROOT / "docs/getting-started/install.md").read_text()
     (printed,) = re.findall(r"^docker run .*$", page, re.MULTILINE)
     # Port 8080 of this machine may be taken.

@@ -17,6 +17,8 @@ from harness.programs import ROOT, background, free_ports, tool, wait_for
 from kvfleet import Operation, Refused, Unexpected
 from rest import test_guide
 
+pytestmark = pytest.mark.interop
+
 
 @dataclass(frozen=True)
 class Proxied:

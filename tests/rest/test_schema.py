@@ -1,6 +1,6 @@
 """Whatever the OpenAPI document allows, and much that it does not: no answer of 5xx, and none that the document does not have.
 
-`KVFLEET_SEED` repeats a run, `KVFLEET_FUZZ_SECONDS` makes it longer.
+`KVFLEET_SEED` repeats a run, `KVFLEET_SCALE` makes it longer.
 """
 
 import os
@@ -8,7 +8,11 @@ import random
 import subprocess
 import sys
 
+import pytest
 from harness import member as members
+from harness.sizes import scaled
+
+pytestmark = pytest.mark.interop
 
 #: Another tenant would be 403 at once, and a revision that is yet to come is 503 by design (test_http.py asks for both). One `key=` alone is
 #: a call of its own, whose answer is a value and no JSON. A feed waits for a change, and as a stream has no end.
@@ -42,7 +46,7 @@ CHECKS = ["not_a_server_error", "status_code_conformance", "content_type_conform
 
 def test_no_answer_is_a_failure_or_undocumented(tmp_path):
     seed = os.environ.get("KVFLEET_SEED") or str(random.randrange(2**32))
-    seconds = int(os.environ.get("KVFLEET_FUZZ_SECONDS", "45"))
+    seconds = scaled(quick=15, full=45)
     print(f"KVFLEET_SEED={seed}")
     (tmp_path / "schemathesis.toml").write_text(FIXED)
     (tmp_path / "hooks.py").write_text(HOOKS)

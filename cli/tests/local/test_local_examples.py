@@ -6,6 +6,8 @@ import pytest
 from harness.cli.examples import run_page
 from harness.programs import ROOT
 
+pytestmark = pytest.mark.interop
+
 
 @pytest.mark.parametrize("page", ["records.md", "updates.md", "accounts.md", "import.md"])
 def test_page_works_as_pasted(manual, kv, page):

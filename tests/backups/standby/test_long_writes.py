@@ -1,7 +1,6 @@
 """A write of many log entries is applied whole or not at all when its leader is killed, also in the feed, the backup and a standby."""
 
 import json
-import os
 import random
 from collections import Counter
 
@@ -10,10 +9,11 @@ from backups.standby.regions import export, put_tenant
 from harness.programs import wait_for
 from harness.redis_wire import Wire
 from harness.shards import checked
+from harness.sizes import scaled
 
 pytestmark = pytest.mark.slow
 
-KILLS = 50 if os.environ.get("KVFLEET_SIZE") == "long" else 4
+KILLS = scaled(4)
 KEYS = 9_000
 #: Sets every key, and every element of a paged list, to the same generation.
 #: It uses few commands, because on a busy machine each one waits for the CPU in both the member and the script's process.

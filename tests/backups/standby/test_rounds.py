@@ -13,12 +13,12 @@ from backups.standby.follower import unix_ms
 from backups.standby.regions import Regions, delete_tenant
 from backups.standby.workload import Workload
 from harness.programs import wait_for
+from harness.sizes import scaled
 
 pytestmark = pytest.mark.slow
 
-IS_LONG = os.environ.get("KVFLEET_SIZE") == "long"
-SWITCHOVERS = int(os.environ.get("KVFLEET_SWITCHOVERS") or (20 if IS_LONG else 2))
-PROMOTIONS = int(os.environ.get("KVFLEET_PROMOTIONS") or (100 if IS_LONG else 3))
+SWITCHOVERS = scaled(2)
+PROMOTIONS = scaled(3)
 SEED = int(os.environ.get("KVFLEET_SEED") or random.randrange(1 << 32))
 NAMES = ["acme", "other", "shop"]
 #: The number of forced promotions that share their clusters. The third one has no repository, and so takes over 20 s.

@@ -12,10 +12,16 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-FIRST_SEED = int(os.environ.get("KVFLEET_SEED") or 1)
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("KVFLEET_SEEDS") or 1))
-STEPS = int(os.environ.get("KVFLEET_STEPS") or 15)
-PARALLEL = int(os.environ.get("KVFLEET_PARALLEL") or 6)
+import pytest
+from harness.sizes import IS_FULL, seeds
+
+pytestmark = pytest.mark.lives
+
+#: The first eight steps of this seed have an upgrade, a restore that is sent again after its shard is removed, an interrupted round,
+#: and both promotions.
+SEEDS = seeds(1, first=1111)
+STEPS = 15 if IS_FULL else 8
+PARALLEL = 6
 
 
 def run_life(seed):
@@ -42,4 +48,4 @@ def test_no_life_loses_a_write_without_consent():
         print(f"{count:7} {name}")
     failed = [seed for seed, (failure, _) in results.items() if failure is not None]
     print(f"{len(SEEDS) - len(failed)} of {len(SEEDS)} lives passed, in {sum(os.times()[2:4]):.0f} s of CPU time")
-    assert not failed, f"To repeat the first: make test-lives SEED={failed[0]} STEPS={STEPS}\n{results[failed[0]][0]}"
+    assert not failed, f"To repeat the first: KVFLEET_SEED={failed[0]} make test-lives SIZE=full\n{results[failed[0]][0]}"

@@ -2,8 +2,8 @@
 
 import pytest
 from harness.redis_group import RedisGroup
+from harness.sizes import seeds
 
-from ..concurrent.episode import seeds
 from .differences import ALWAYS_FAIL
 from .episode import started_episode
 
@@ -24,11 +24,11 @@ def tenant(storage, new_tenant, tmp_path):
             yield group.new_tenant()
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 @pytest.mark.parametrize("storage", SIZES)
 def test_random_commands_behave_as_in_redis(storage, servers, table, tmp_path):
     missing, count, sizes = set(table) - ALWAYS_FAIL, 0, SIZES[storage]
-    for seed in seeds(quick=3, full=22, long=252):
+    for seed in seeds(quick=3, full=22):
         size = sizes[seed % len(sizes)]
         with started_episode(servers, table, seed, size, tmp_path) as episode:
             for _ in range(3 if size < 1000 else 1):

@@ -22,12 +22,12 @@ def test_every_command_has_a_template(table):
     assert [name for name in table if name not in DATA_TEMPLATES and name not in SESSION_TEMPLATES] == []
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_every_command_has_the_arity_and_keys_of_redis(pair, table):
     pair.compare([["COMMAND", "INFO", name] for name in known_to_redis(table)])
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_table_has_every_data_command_of_redis(pair, table):
     replies = pair.theirs.run([["ACL", "CAT", category] for category in DATA_CATEGORIES])
     assert {name.upper().partition("|")[0] for reply in replies for name in reply.texts()} - set(table) == LEFT_OUT

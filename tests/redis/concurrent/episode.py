@@ -2,7 +2,6 @@
 
 import contextlib
 import itertools
-import os
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -19,13 +18,6 @@ from .history import CLOSED, REFUSED, UNKNOWN, Event
 #: The time in seconds after which a pop without a timeout gets an element.
 RELEASE_INTERVAL = 0.04
 EPISODE_NUMBERS = itertools.count()
-
-
-def seeds(**counts):
-    """Returns the seeds of this run. `counts` has their number for each size."""
-    first = os.environ.get("KVFLEET_SEED")
-    count = os.environ.get("KVFLEET_SEEDS") or (1 if first else counts[os.environ.get("KVFLEET_SIZE") or "full"])
-    return range(int(first or 0), int(first or 0) + int(count))
 
 
 @contextlib.contextmanager

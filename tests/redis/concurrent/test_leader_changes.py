@@ -12,9 +12,10 @@ from harness.programs import wait_for
 from harness.redis_group import RedisGroup
 from harness.redis_server import redis_server
 from harness.redis_wire import Wire
+from harness.sizes import seeds
 
 from .client import PAGE_ABOVE
-from .episode import checked_episode, seeds
+from .episode import checked_episode
 from .workloads import MIXES, Program, prepare
 
 FAULTS = [FaultyGroup.cut_off, FaultyGroup.paused, FaultyGroup.transferred, FaultyGroup.killed]
@@ -91,7 +92,7 @@ def run_across(episode, change):
     episode.finish()
 
 
-@pytest.mark.parametrize("seed", seeds(quick=2, full=24, long=200), ids=lambda seed: f"{seed}-{fault_of(seed).__name__}")
+@pytest.mark.parametrize("seed", seeds(quick=2, full=24), ids=lambda seed: f"{seed}-{fault_of(seed).__name__}")
 def test_one_order_explains_a_leader_change(group, tenant, seed, tmp_path):
     group.wait_until_serving()
     old = group.leader()
@@ -127,7 +128,7 @@ def test_timeout_of_a_pop_needs_a_majority(tmp_path):
         assert pending()[0].read()[:1] in ("-", ""), "expected an error or a closed connection"
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_one_order_explains_connections_that_redis_closes(tmp_path):
     with redis_server(tmp_path) as server:
 
@@ -136,6 +137,6 @@ def test_one_order_explains_connections_that_redis_closes(tmp_path):
             Wire(server, login=False).pipeline("CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub")
             yield {"Redis": server}
 
-        for seed in seeds(quick=2, full=24, long=200):
+        for seed in seeds(quick=2, full=24):
             with checked_episode(seed, {"leader": server, "follower": server}, tmp_path) as episode:
                 run_across(episode, change())

@@ -4,13 +4,14 @@ import time
 
 import pytest
 from harness.redis_server import redis_server
+from harness.sizes import seeds
 
 from .client import PAGE_ABOVE
-from .episode import checked_episode, seeds
+from .episode import checked_episode
 from .workloads import WORKLOADS
 
 
-@pytest.fixture(scope="module", params=["kvnode", pytest.param("reference", marks=pytest.mark.needs_redis)])
+@pytest.fixture(scope="module", params=["kvnode", pytest.param("reference", marks=pytest.mark.interop)])
 def routes(request, tmp_path_factory):
     if request.param == "kvnode":
         group = request.getfixturevalue("group")
@@ -24,7 +25,7 @@ def routes(request, tmp_path_factory):
 
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_one_order_explains_every_reply_and_message(routes, workload, tmp_path):
-    for seed in seeds(quick=1, full=40, long=200):
+    for seed in seeds(quick=1, full=40):
         with checked_episode(seed, routes, tmp_path) as episode:
             WORKLOADS[workload](episode)
             episode.finish()

@@ -5,7 +5,7 @@ from itertools import product
 
 import pytest
 
-pytestmark = pytest.mark.needs_redis
+pytestmark = pytest.mark.interop
 
 
 @pytest.mark.parametrize("value", [b"", b"\xff\xff\xff", b"\x00\x00\x00", b"\x01\xff\x7e"], ids=bytes.hex)

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-pytestmark = pytest.mark.needs_redis
+pytestmark = pytest.mark.interop
 
 LIMIT = 85.05112878
 CENTRES = [(0, 0), (13.4, 52.5), (180, 10), (-180, -67), (90, LIMIT), (-179.9, -LIMIT)]

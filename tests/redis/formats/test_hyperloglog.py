@@ -14,13 +14,13 @@ def sparse(registers):
     return SPARSE + runs + (0x7FFF - len(registers)).to_bytes(2, "big")
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_bytes_are_equal_on_both_sides_of_the_promotion(same):
     assert same("PFADD k", "GET k", ["PFADD", "k", "", *range(1600)], "GET k").startswith(SPARSE)
     assert same(*(command for number in range(1600, 1800) for command in (f"PFADD k {number}", "GET k"))).startswith(DENSE)
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 @pytest.mark.parametrize("size", [500, 100_000])
 def test_moved_values_keep_their_counts(wires, same, size):
     for key, (source, target) in {"out": wires, "in": wires[::-1]}.items():
@@ -32,7 +32,7 @@ def test_moved_values_keep_their_counts(wires, same, size):
     same("PFCOUNT in absent out", "PFMERGE both in absent out", "GET both", "PFCOUNT both")
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_merges_split_and_join_runs_as_redis_does(same):
     rng, commands = random.Random(1), []
     for _ in range(100):
@@ -41,7 +41,7 @@ def test_merges_split_and_join_runs_as_redis_does(same):
     same(*commands)
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 def test_invalid_values_get_the_errors_of_redis(same):
     for value in (b"", b"HYLL", SPARSE, SPARSE + b"\x7f\xfe", SPARSE + b"\x7f\xff\x03", DENSE + bytes(12_287), b"HYLL\x02" + bytes(13)):
         same(["SET", "k", value], "PFCOUNT k", "PFCOUNT k k", "PFMERGE new k", "PFMERGE k", "EXISTS new", "PFADD k a", "GET k")

@@ -36,3 +36,7 @@ def server(request):
             return request.getfixturevalue("paging_group").new_tenant()
         case "other-shard":
             return request.getfixturevalue("tenant").through(request.getfixturevalue("other_shard"))
+
+
+def pytest_itemcollected(item):
+    item.add_marker("apps")

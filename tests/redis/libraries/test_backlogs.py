@@ -1,6 +1,6 @@
 """Libraries clean up, purge, retry and catch up with 50,000 jobs or keys. Many do that in one script, which a user cannot split.
 
-Each program gets REDIS_URL, the number of jobs in BACKLOG, and the name of a case. KVFLEET_BACKLOG=NUMBER selects another size.
+Each program gets REDIS_URL, the number of jobs in BACKLOG, and the name of a case.
 A call that sends separate requests for each job runs on only a part of the backlog.
 """
 
@@ -10,11 +10,13 @@ from pathlib import Path
 
 import pytest
 from harness.programs import TIMEOUT
+from harness.sizes import scaled
 
 from .application import program
 from .install import installed
 
-BACKLOG = int(os.environ.get("KVFLEET_BACKLOG", "50000"))
+#: The programs need a multiple of 1,000, and at least 2,000.
+BACKLOG = 1000 * max(2, scaled(50))
 PROGRAMS = Path(__file__).with_name("backlogs")
 BULL_CASES = ["removeOnComplete", "drain", "clean", "retryJobs", "catchUp"]
 #: The cases of each installation.
@@ -54,7 +56,6 @@ def member(single_member):
 @pytest.mark.parametrize("target", ["reference", "member"])
 @pytest.mark.parametrize(("installation", "case"), [(name, case) for name, cases in CASES.items() for case in cases])
 def test_library_works_off_a_backlog(request, installation, case, target):
-    assert BACKLOG >= 2000 and BACKLOG % 1000 == 0, "KVFLEET_BACKLOG must be a multiple of 1,000, and at least 2,000"
     arguments, variables = command(installation)
     variables |= {"REDIS_URL": request.getfixturevalue(target).url, "BACKLOG": str(BACKLOG)}
     result = subprocess.run([*arguments, case], cwd=installed(installation), env=os.environ | variables, timeout=10 * TIMEOUT, check=False)

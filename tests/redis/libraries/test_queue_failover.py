@@ -1,7 +1,6 @@
 """Every accepted job runs, unless the library has removed it from the server when its connection breaks. Redis behaves the same."""
 
 import contextlib
-import os
 import re
 import time
 from typing import NamedTuple
@@ -11,12 +10,11 @@ import pytest
 from harness.programs import wait_for
 from harness.redis_group import RedisGroup
 from harness.redis_server import redis_server
+from harness.sizes import scaled
 
 from .application import DURABLE, Application, Job, numbered, once_each
 from .reply_cutter import cutting_reply
 
-#: The number of waiting jobs, and the seconds over which the scheduled ones become due.
-SIZES = {"quick": (1000, 5), "full": (5000, 10), "long": (100_000, 60)}
 #: BullMQ requeues the job of a lost reply when its lock has expired, by default after 30 to 60 s. Each kill may stall the same job.
 SHORT_LOCKS = {"lockDuration": 10_000, "stalledInterval": 2000, "maxStalledCount": 5}
 
@@ -84,7 +82,8 @@ class DurableRedis:
 @pytest.mark.parametrize("library", WORKERS)
 @pytest.mark.parametrize("backend", [DurableRedis, Kvnodes], ids=["reference", "kvnode"])
 def test_backlog_drains_across_two_kills(backend, library, tmp_path, capsys):
-    waiting, last_delay = SIZES[os.environ.get("KVFLEET_SIZE") or "full"]
+    # The scheduled jobs become due over `last_delay` seconds.
+    waiting, last_delay = scaled(quick=1000, full=5000), scaled(quick=5, full=10)
     scheduled = [Job(f"scheduled-{number}", 1 + 10 * number * last_delay // waiting) for number in range(waiting // 10)]
     jobs, workers = scheduled + numbered("waiting", waiting), WORKERS[library]
     with contextlib.ExitStack() as stack:

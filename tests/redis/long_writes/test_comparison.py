@@ -14,8 +14,8 @@ import pytest
 from harness.programs import TIMEOUT, built, output
 from harness.redis_group import RedisGroup
 from harness.redis_wire import Wire
+from harness.sizes import seeds
 
-from ..concurrent.episode import seeds
 from .player import Player, checked
 from .scenario import TOPICS, Scenario, Step
 
@@ -47,7 +47,7 @@ def members(tmp_path_factory):
 
 def scenarios(topic):
     """The topics take turns."""
-    return [Scenario(seed, topic) for seed in seeds(quick=7, full=70, long=500) if list(TOPICS)[seed % len(TOPICS)] == topic]
+    return [Scenario(seed, topic) for seed in seeds(quick=7, full=70) if list(TOPICS)[seed % len(TOPICS)] == topic]
 
 
 class Comparison:
@@ -92,7 +92,7 @@ def test_only_one_member_uses_the_journal(members):
         log = output(built("kvnode"), "dump-log", "--data-dir", group.directory / member.name)
         group.resume(member)
         commands = [json.loads(line).get("command", {}) for line in log.splitlines()]
-        found.append([command["step"] for command in commands if command.get("op") == "longWrite"][-8:])
+        found.append([command["step"]["op"] for command in commands if command.get("op") == "longWrite"][-8:])
     assert found == [[], ["begin", *["stage"] * 3, "seal", *["finish"] * 3]]
 
 

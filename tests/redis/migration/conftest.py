@@ -24,3 +24,7 @@ def start(tmp_path, tenant):
             return Migration(tmp_path, source, target), connect(source)
 
         yield started
+
+
+def pytest_itemcollected(item):
+    item.add_marker("apps")

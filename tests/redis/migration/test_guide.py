@@ -1,4 +1,4 @@
-"""Runs the commands of the guide under load. KVFLEET_SIZE=long migrates 1,000,000 keys; KVFLEET_KEYS sets another number."""
+"""Runs the commands of the guide under load. KVFLEET_SCALE multiplies the keys and the load."""
 
 import contextlib
 import os
@@ -14,10 +14,10 @@ from harness.programs import ROOT, background, built, repeatedly, tool, wait_for
 from harness.redis_group import RedisGroup
 from harness.redis_migration import Migration, RunningSync, address, assert_equal, connect, send
 from harness.redis_server import redis_server
+from harness.sizes import scaled
 
-IS_LONG = os.environ.get("KVFLEET_SIZE") == "long"
-KEYS = int(os.environ.get("KVFLEET_KEYS") or (1_000_000 if IS_LONG else 5_000))
-WRITES_PER_SECOND = 1_000 if IS_LONG else 200
+KEYS = scaled(5_000)
+WRITES_PER_SECOND = min(scaled(200), 1_000)
 LARGE_ELEMENTS = KEYS // 50
 PASS_TIMEOUT = 1_800
 GUIDE = (ROOT / "docs/guides/migrate-from-redis.md").read_text()
@@ -136,9 +136,6 @@ def test_application_moves_to_kvfleet_and_back(tmp_path):
         tenant = group.new_tenant(quotaKeys=2 * KEYS + 100_000, quotaStorage=1 << 30)
         kv = Migration(tmp_path, redis, tenant).kv.with_env(REDIS=address(redis), KVFLEET=address(tenant), **group.env(tenant.name))
         load(redis)
-        if IS_LONG:
-            migrate(kv, COPY, redis, tenant)
-            return
         run(kv, PREPARE)
         migrate(kv, COPY, redis, tenant)
         run(kv, COMPARE)

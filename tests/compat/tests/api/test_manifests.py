@@ -16,6 +16,8 @@ from compat.tests.api import manifests
 from harness.kubernetes import Kubernetes
 from harness.programs import RELEASES, ROOT, wait_for
 
+pytestmark = pytest.mark.api
+
 #: An edit of another field, for each resource. The spec of a KvRestore is immutable.
 EDITS = {"kvclusters": {"logging": {"level": "debug"}}, "tenants": {"access": "ReadOnly"}, "kvbackups": {"suspend": True}, "kvrestores": {}}
 #: Values that a release accepted, but with which no pod ran (docs/operations/platform.md). Only new objects are rejected.

@@ -1,4 +1,4 @@
-"""Runs a real Redis, by default 7.0. A test that uses it needs the marker `needs_redis`."""
+"""Runs a real Redis, by default 7.0. A test that uses it needs the marker `interop` or `apps`."""
 
 import contextlib
 from collections.abc import Iterator

@@ -7,9 +7,9 @@ import pytest
 from harness.leader_faults import FaultyGroup
 from harness.redis_server import redis_server
 from harness.redis_wire import Wire
+from harness.sizes import seeds
 
 from ..client import PAGE_ABOVE
-from ..episode import seeds
 from .cache import Cache
 from .run import Run, Site
 
@@ -80,7 +80,7 @@ def tenant_site(group, members, **limits):
     return Site(lambda: {member.name: tenant.through(member) for member in list(members)}, rest, fill_quota if limits else None)
 
 
-@pytest.mark.parametrize("seed", seeds(quick=2, full=12, long=100), ids=lambda seed: f"{seed}-{fault_of(seed).__name__}")
+@pytest.mark.parametrize("seed", seeds(quick=2, full=12), ids=lambda seed: f"{seed}-{fault_of(seed).__name__}")
 def test_no_cache_is_stale_after_a_ping(group, seed, tmp_path):
     group.wait_until_serving()
     members = list(group.members)
@@ -114,10 +114,10 @@ def play_on_redis(seed, first, second, directory, cache_type=Cache):
     play(seed, Run(seed, site, Site(lambda: {"Redis": second}), cache_type), change(), directory)
 
 
-@pytest.mark.needs_redis
+@pytest.mark.interop
 class TestOnRedis:
     def test_no_cache_is_stale_after_a_ping(self, servers, tmp_path):
-        for seed in seeds(quick=2, full=12, long=100):
+        for seed in seeds(quick=2, full=12):
             play_on_redis(seed, *servers, tmp_path)
 
     def test_check_fails_if_a_client_ignores_some_invalidations(self, servers, tmp_path):

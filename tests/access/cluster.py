@@ -8,10 +8,10 @@ import subprocess
 import threading
 
 import yaml
+from harness import preload
 from harness.group import STABLE_LEADER, Kvnode, as_flags
 from harness.kubernetes import api_server, resource
 from harness.programs import ROOT, TIMEOUT, background, built, repeatedly, wait_for
-from harness.redis_group import build_resolver
 
 PORTS = (8080, 8081, 9090, 9443, 7400)
 
@@ -32,7 +32,7 @@ class Cluster(contextlib.ExitStack):
     def start(self, directory, environment, replicas=1, **spec):
         # The operator expects fixed ports, so each member gets a loopback address of its own.
         self.network = "127." + ".".join(str(3 + secrets.randbelow(250)) for _ in range(2))
-        self.address, self.members, self.resolver = f"{self.network}.1", [], build_resolver(directory)
+        self.address, self.members, self.resolver = f"{self.network}.1", [], preload.resolver()
         self.directory, self.client_secret, self.paused = directory, directory / "client", threading.Lock()
         self.api = self.enter_context(api_server(directory / "api"))
         subprocess.run([ROOT / "dev/cluster/api-server", "control", directory / "api"], check=True)

@@ -10,9 +10,9 @@ import yaml
 from compat import record_kinds
 from compat.release_group import FORMATION, PROVISIONING, ReleaseGroup
 from compat.sharded_cluster import ReplicatedCluster
+from harness import preload
 from harness.group import Kvnode
 from harness.programs import wait_for
-from harness.redis_group import build_resolver
 from httpx import Response
 
 
@@ -22,7 +22,7 @@ class ThreeMembers(ReleaseGroup):
     def __init__(self, kvnode: Path, home: Path, flags: Sequence[str] = ()) -> None:
         super().__init__(home, yaml.safe_load(record_kinds.TENANTS)["tenants"], 3, flags, grant=None, program=[kvnode])
         home.mkdir(exist_ok=True)
-        self.resolver = build_resolver(home)
+        self.resolver = preload.resolver()
         #: Whether the data directories exist, so that the members need no settings for forming the group and creating its tenants.
         self.is_formed = False
 

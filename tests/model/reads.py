@@ -1,6 +1,7 @@
 """Every way out. Each method compares what the group returns with what the model predicts."""
 
 import base64
+import functools
 import hashlib
 import json
 import time
@@ -14,6 +15,7 @@ from model.writes import path
 MAX_ITEMS = NAMED["MAX_PAGE_ITEMS"]
 
 
+@functools.lru_cache(maxsize=1 << 14)
 def millis(text):
     return text and round(datetime.strptime(text if "." in text else text.replace("Z", ".0Z"), "%Y-%m-%dT%H:%M:%S.%f%z").timestamp() * 1000)
 

@@ -1,4 +1,4 @@
-"""Most tests share one cluster, and each has its own tenant. A test that stops a member or needs all tenants uses `new_shards`."""
+"""Most tests of a file share one cluster, and each has its own tenant. A test that stops a member or needs all tenants uses `new_shards`."""
 
 import contextlib
 import itertools
@@ -8,7 +8,7 @@ from harness.shards import Shards
 from moves.site import Site
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shards(tmp_path_factory):
     """Three shards of one member."""
     with Shards(tmp_path_factory.mktemp("shards"), count=3) as started:

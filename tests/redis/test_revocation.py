@@ -11,7 +11,7 @@ import signal
 from dataclasses import dataclass
 
 import pytest
-from harness.group import STABLE_LEADER
+from harness.group import RARE_HEARTBEATS, STABLE_LEADER
 from harness.leader_faults import FaultyGroup
 from harness.programs import TIMEOUT, wait_for
 from harness.redis_group import RedisGroup, Tenant
@@ -154,7 +154,7 @@ def group(tmp_path_factory):
     (directory / "password").write_text(f"grant-password_{PASSWORD}")
     for tenant in tenants:
         tenant["grants"].append({"name": "web", "passwordFrom": {"file": "password"}, "rules": RULES})
-    with RedisGroup(directory, tenants=tenants, flags=[STABLE_LEADER]) as started:
+    with RedisGroup(directory, tenants=tenants, flags=[STABLE_LEADER, RARE_HEARTBEATS]) as started:
         yield started
 
 

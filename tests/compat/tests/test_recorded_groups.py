@@ -19,7 +19,7 @@ def group(recorded, name, tmp_path):
     """The recorded group, with no member running."""
     group = ThreeMembers(built("kvnode"), tmp_path / name)
     group.adopt(recorded)
-    with group.http:
+    with group.clients:
         yield group
         group.stop()
 

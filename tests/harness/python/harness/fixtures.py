@@ -1,11 +1,8 @@
 """Fixtures that several suites share. pytest.ini loads this module as a plugin."""
 
-import subprocess
-from pathlib import Path
-
 import pytest
 
-from harness import manuals
+from harness import manuals, preload
 from harness.member import with_tenants
 from harness.programs import ROOT
 
@@ -28,8 +25,6 @@ def manual(request, tmp_path_factory):
 
 
 @pytest.fixture(scope="session")
-def shifted(tmp_path_factory):
+def shifted():
     """Returns the variables that shift a program's clock by some seconds."""
-    library = tmp_path_factory.mktemp("clock") / "shifted_clock.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("shifted_clock.c")], check=True)
-    return lambda seconds: {"LD_PRELOAD": str(library), "KVFLEET_CLOCK_SHIFT": str(seconds)}
+    return lambda seconds: {"LD_PRELOAD": str(preload.library("shifted_clock")), "KVFLEET_CLOCK_SHIFT": str(seconds)}

@@ -1,6 +1,7 @@
 """Starts kvnode processes on loopback, alone or as a group."""
 
 import contextlib
+import functools
 import signal
 import ssl
 import subprocess
@@ -12,6 +13,8 @@ from harness.programs import TIMEOUT, built, free_ports, output, wait_for
 
 #: The flag for a group whose leader is never killed, so that an overloaded machine causes no election.
 STABLE_LEADER = "--election-timeout=5s"
+#: With `STABLE_LEADER`, this halves the CPU time of an idle group.
+RARE_HEARTBEATS = "--heartbeat-interval=500ms"
 #: A test with a shifted clock issues its certificates at that time.
 X509_V_FLAG_NO_CHECK_TIME = 0x200000
 
@@ -89,7 +92,9 @@ class Group:
         self.members = [Kvnode(name, directory / f"{name}.log") for name in "abcde"[:size]]
         for member in self.members if redis else ():
             (member.redis,) = free_ports(1)
+        self.clients = contextlib.ExitStack()
         self.http = httpx.Client(trust_env=False, timeout=TIMEOUT)
+        self.clients.callback(self.http.close)
 
     def __enter__(self):
         self.write_files()
@@ -103,13 +108,13 @@ class Group:
     def __exit__(self, *_):
         for member in self.members:
             member.kill()
-        self.http.close()
+        self.clients.close()
 
     @contextlib.contextmanager
     def running(self):
         """Like `with group`, but runs each member with `Kvnode.running`."""
         self.write_files()
-        with self.http, contextlib.ExitStack() as stack:
+        with self.clients, contextlib.ExitStack() as stack:
             for member in self.members:
                 stack.enter_context(member.running(self.command(member)))
             self.wait_until_serving()
@@ -221,10 +226,15 @@ class Group:
         tls.load_cert_chain(self.certs / "operator.crt", self.certs / "operator.key")
         return tls
 
+    @functools.cached_property
+    def admin_http(self) -> httpx.Client:
+        """Keeps its connections, because a TLS handshake costs more than most calls."""
+        return self.clients.enter_context(httpx.Client(verify=self.operator_tls(), trust_env=False, timeout=TIMEOUT))
+
     def admin(self, method, path, member=None, **options):
         """Calls the admin API as the operator, by default on the first member."""
         url = f"https://127.0.0.1:{(member or self.members[0]).admin}/admin/{path}"
-        return httpx.request(method, url, verify=self.operator_tls(), trust_env=False, timeout=TIMEOUT, **options)
+        return self.admin_http.request(method, url, **options)
 
     def use_longest_timeout(self) -> None:
         """Lets a large command finish on an overloaded machine."""

@@ -4,10 +4,10 @@ import contextlib
 import os
 import shutil
 import signal
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness import preload
 from harness.group import Kvnode
 from harness.programs import wait_for
 from harness.redis_group import RedisGroup
@@ -16,13 +16,8 @@ from harness.redis_group import RedisGroup
 class FaultyGroup(RedisGroup):
     """Each fault is a context manager that gets the leader and yields its successor. The fault ends with the block."""
 
-    def write_files(self, *certs_flags: str) -> None:
-        super().write_files(*certs_flags)
-        self.cut_library = self.directory / "cut_ports.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", self.cut_library, Path(__file__).with_name("cut_ports.c")], check=True)
-
     def start(self, member: Kvnode, command: list[str] | None = None) -> None:
-        variables = {"LD_PRELOAD": f"{self.resolver} {self.cut_library}", "KVFLEET_CUT_PORTS": str(self.cut_ports(member))}
+        variables = {"LD_PRELOAD": f"{self.resolver} {preload.library('cut_ports')}", "KVFLEET_CUT_PORTS": str(self.cut_ports(member))}
         member.start(command or self.command(member), env=os.environ | variables)
 
     def cut_ports(self, member: Kvnode) -> Path:

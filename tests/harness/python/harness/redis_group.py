@@ -5,15 +5,14 @@ import contextlib
 import itertools
 import json
 import os
-import subprocess
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 import redis
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
+from harness import preload
 from harness.group import Group, Kvnode, as_flags
 from harness.programs import TIMEOUT, wait_for
 
@@ -60,23 +59,13 @@ def sign(certs, header, claims):
     return f"{signed}.{base64url(Ed25519PrivateKey.from_private_bytes(seed).sign(signed.encode()))}"
 
 
-def build_resolver(directory):
-    """Returns the library for LD_PRELOAD that resolves the members' host names."""
-    library = directory / "loopback_names.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("loopback_names.c"), "-ldl"], check=True)
-    return library
-
-
 class RedisGroup(Group):
     """Use it as `with RedisGroup(…) as group`. It is shard 0."""
 
     def __init__(self, directory, size=3, **options):
         super().__init__(directory, size=size, redis=True, **options)
         self.numbers = itertools.count()
-
-    def write_files(self, *certs_flags):
-        super().write_files(*certs_flags)
-        self.resolver = build_resolver(self.directory)
+        self.resolver = preload.resolver()
 
     def settings(self, member):
         return super().settings(member) | {"members": advertised(self.members, 0)}

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field, replace
 
 import httpx
 
-from harness import redis_group
+from harness import preload, redis_group
 from harness.group import Group, Kvnode
 from harness.programs import TIMEOUT, background, built, free_ports, output, wait_for
-from harness.redis_group import base64url, build_resolver
+from harness.redis_group import base64url
 
 LIMITS = {
     "quotaStorage": 1 << 30,
@@ -79,11 +79,9 @@ class Shard(Group):
             member.peer = cluster.peer_port or member.peer
             member.data, member.redis = cluster.ports
             member.url = f"http://{member.host}:{member.data}"
-        self.admin_http = httpx.Client(verify=self.operator_tls(), trust_env=False, timeout=TIMEOUT)
 
     def __exit__(self, failure=None, *_):
         super().__exit__()
-        self.admin_http.close()
         # A member preallocates its log.
         for member in () if failure else self.members:
             shutil.rmtree(self.directory / member.name, ignore_errors=True)
@@ -110,7 +108,7 @@ class Shard(Group):
 
     def admin(self, method, path, member=None, **options):
         """Sends one request to /admin/`path` as the operator."""
-        return self.admin_http.request(method, f"https://127.0.0.1:{(member or self.member()).admin}/admin/{path}", **options)
+        return super().admin(method, path, member or self.member(), **options)
 
     def call(self, method, path, **options):
         """Like `admin`, but repeats the request until the status is below 500."""
@@ -154,7 +152,7 @@ class Shards:
 
     def __enter__(self):
         self.directory.mkdir(parents=True, exist_ok=True)
-        self.cluster_id, self.resolver = self.write_certs(), build_resolver(self.directory)
+        self.cluster_id, self.resolver = self.write_certs(), preload.resolver()
         self.http = self.stack.enter_context(httpx.Client(trust_env=False, timeout=TIMEOUT))
         self.ports = free_ports(2)
         for port in self.ports:

@@ -1,4 +1,7 @@
-//! Value kinds, acknowledgement levels and consistency levels, with their names in queries and headers.
+//! The rules for a record, and the names of value kinds, acknowledgement levels and consistency levels in queries and headers.
+
+pub mod list;
+pub mod rules;
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Checks a record as a member would, so that a source is rejected before its first write, and encodes it for a request.
+//! Checks a record with the members' rules, so that a source is rejected before its first write, and encodes it for a request.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -6,12 +6,14 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use kvfleet_api::{
     access::{Permissions, Scope},
     export::parts::Shape,
-    record::Kind,
+    record::{
+        Kind, list,
+        rules::{self, InvalidValue, MAX_JSON_DEPTH, MAX_TYPE_BYTES, Violation},
+    },
     tenant::{Access, TenantLimits, bounds},
 };
 use kvfleet_units::duration;
-use reqwest::header::{HeaderName, HeaderValue};
-use serde::{Serialize, de::IgnoredAny};
+use serde::Serialize;
 
 use super::{
     number,
@@ -22,8 +24,6 @@ use crate::{
     output::{bytes, quoted},
 };
 
-const MAX_MEDIA_TYPE_BYTES: usize = 256;
-const MAX_JSON_DEPTH: usize = 128;
 /// Allows for the batches that wait in the queue, and for a member's clock being ahead.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 
@@ -79,9 +79,7 @@ struct Fields<'a> {
 
 /// Parses seconds or a duration into milliseconds. 0 is no expiry.
 pub fn parse_ttl(text: &str) -> Result<u64, String> {
-    let text = number::plain(text.trim());
-    let is_seconds = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    match duration::milliseconds(&format!("{text}{}", if is_seconds { "s" } else { "" })) {
+    match duration::ttl_milliseconds(&number::plain(text.trim())) {
         Ok(ms @ (0 | bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS)) => Ok(ms),
         Ok(_) => Err("a TTL is from one second to ten years, or 0 for none".to_owned()),
         Err(_) => Err("write seconds (90) or a duration (90s, 1.5h, 7d), or 0 for no expiry".to_owned()),
@@ -145,19 +143,19 @@ impl Rules {
             _ => (None, None),
         };
         if let Some(ms) = ttl.or(expires_at.map(|at_ms| at_ms - now_ms)) {
-            self.check_ttl(ms)?;
+            rules::check_ttl(&self.limits, Some(ms).filter(|ms| *ms > 0)).map_err(|violation| self.describe_ttl(violation, ms))?;
         }
 
         let (parts, value_charge) = match record.extent {
             Extent::AfterParts(parts) => (Some(parts), 0),
             Extent::Whole | Extent::Part(_) => (None, self.value_charge(record)?),
         };
-        let charge = key.len() as u64 + value_charge + self.meta_charge(&record.meta)?;
+        let charge = rules::charge(&key, value_charge, &self.metadata(&record.meta)?);
 
-        let is_header =
-            |text: &str| text.len() <= MAX_MEDIA_TYPE_BYTES && text.trim() == text && HeaderValue::from_bytes(text.as_bytes()).is_ok();
-        if !record.content_type.as_deref().is_none_or(is_header) {
-            return Err("content_type must be a media type of at most 256 characters, such as text/plain".to_owned());
+        if !record.content_type.as_deref().is_none_or(rules::is_media_type) {
+            return Err(format!(
+                "content_type must be the media type of a value, with at most {MAX_TYPE_BYTES} characters, such as text/plain"
+            ));
         }
 
         let fields = Fields {
@@ -176,13 +174,8 @@ impl Rules {
             key,
             charge,
             has_parts: parts.is_some(),
-            gets_default_ttl: ttl.or(expires_at).is_none() && self.default_ttl_ms().is_some(),
+            gets_default_ttl: ttl.or(expires_at).is_none() && rules::default_ttl_ms(&self.limits).is_some(),
         }))
-    }
-
-    /// Returns the TTL of a record that is written without one.
-    pub fn default_ttl_ms(&self) -> Option<u64> {
-        self.limits.ttl_default_ms.or(self.limits.ttl_max_ms)
     }
 
     /// Whether the record is a collection that a put would not accept.
@@ -201,15 +194,15 @@ impl Rules {
         };
         let key = format!("{prepend}{rest}");
 
-        let limit = self.limits.max_key_length;
-        if original.is_empty() || key.contains('\0') {
-            return Err("a key must not be empty or contain NUL; rename it in the source".to_owned());
-        }
-        if key.is_empty() {
+        if key.is_empty() && !original.is_empty() {
             return Err("--strip-prefix removes the whole key; shorten it, or pass --prefix".to_owned());
         }
-        let bytes = bounds::key_bytes(limit);
-        if key.chars().count() > limit as usize || key.len() > bytes as usize {
+        if original.is_empty() || rules::check_key(&key).is_err() {
+            return Err("a key must not be empty or contain NUL; rename it in the source".to_owned());
+        }
+        if rules::check_key_length(&self.limits, &key).is_err() {
+            let limit = self.limits.max_key_length;
+            let bytes = bounds::key_bytes(limit);
             let remedy = "shorten it, or raise the Tenant's limits.maxKeyLength";
             return Err(format!("the key is longer than {limit} characters or {bytes} bytes; {remedy}"));
         }
@@ -233,85 +226,56 @@ impl Rules {
         })
     }
 
-    fn check_ttl(&self, ms: u64) -> Result<(), String> {
-        match self.limits.ttl_max_ms.map(|limit| (limit, duration::format(limit))) {
-            Some((_, text)) if ms == 0 => Err(format!(
-                "the record has no expiry, and the tenant allows at most {text}; pass --ttl"
-            )),
-            Some((limit, text)) if ms > limit => Err(format!("the TTL is above {text}; raise the Tenant's ttl.max")),
-            _ if ms > bounds::TTL_MAX_MS => Err("the TTL is above ten years; shorten or remove it in the source".to_owned()),
-            _ => Ok(()),
+    fn describe_ttl(&self, violation: Violation, ms: u64) -> String {
+        match (violation, self.limits.ttl_max_ms.map(duration::format)) {
+            (Violation::TtlTooShort, _) => "the TTL is below one second; correct it in the source".to_owned(),
+            (_, Some(limit)) if ms == 0 => format!("the record has no expiry, and the tenant allows at most {limit}; pass --ttl"),
+            (_, Some(limit)) => format!("the TTL is above {limit}; raise the Tenant's ttl.max"),
+            (_, None) => "the TTL is above ten years; shorten or remove it in the source".to_owned(),
         }
     }
 
     fn value_charge(&self, Record { kind, value, .. }: &Record) -> Result<u64, String> {
-        let text = || str::from_utf8(value).map_err(|_| format!("a value of kind {} must be UTF-8; use the kind bytes", kind.as_str()));
-        let mut charge = value.len() as u64;
-        match kind {
-            Kind::Bytes => {}
-            Kind::String => drop(text()?),
-            Kind::Json => {
-                serde_json::from_str::<IgnoredAny>(text()?).map_err(|error| format!("the value is not JSON: {error}"))?;
-                if json_depth(value) > MAX_JSON_DEPTH {
-                    return Err(format!(
-                        "the value is nested more than {MAX_JSON_DEPTH} levels deep; import it as a string"
-                    ));
-                }
-            }
-            Kind::Counter if text()?.parse::<i64>().is_ok_and(|number| number.to_string().as_bytes() == value) => {}
-            Kind::Counter => return Err("a counter must be a 64-bit integer, such as -17".to_owned()),
-            Kind::List => {
-                let elements: Vec<String> = serde_json::from_slice(value).map_err(|_| "a list must be a JSON array of strings")?;
-                if elements.len() as u64 > self.limits.max_list_length
-                    || charge > (2 * self.limits.max_value_size).clamp(64 << 10, 12 << 20)
-                {
-                    return Err(self.too_large());
-                }
-                charge = elements.iter().map(|element| element.len().max(1) as u64).sum();
-            }
+        rules::check_value(*kind, value).map_err(|invalid| match invalid {
+            InvalidValue::NotUtf8(_) => format!("a value of kind {} must be UTF-8; use the kind bytes", kind.as_str()),
+            InvalidValue::NotJson(error) => format!("the value is not JSON: {error}"),
+            InvalidValue::TooDeep => format!("the value is nested more than {MAX_JSON_DEPTH} levels deep; import it as a string"),
+            InvalidValue::NotList(_) => "a list must be a JSON array of strings".to_owned(),
+            InvalidValue::NotCounter => "a counter must be a 64-bit integer, such as -17".to_owned(),
+        })?;
+        rules::check_value_size(&self.limits, *kind, value.len() as u64).map_err(|_| self.too_large())?;
+        if *kind != Kind::List {
+            return Ok(value.len() as u64);
         }
-        if charge > self.limits.max_value_size {
-            Err(self.too_large())
-        } else {
-            Ok(charge)
-        }
+
+        let mut count = 0;
+        let mut charge = 0;
+        let counted = list::for_each(value, |element| {
+            count += 1;
+            charge += list::element_charge(element);
+        });
+        counted.map_err(|error| error.to_string())?;
+        rules::check_list_size(&self.limits, count, charge).map_err(|_| self.too_large())?;
+        Ok(charge)
     }
 
-    fn meta_charge(&self, meta: &BTreeMap<String, String>) -> Result<u64, String> {
+    /// Returns the metadata in the form in which it is stored.
+    fn metadata(&self, meta: &BTreeMap<String, String>) -> Result<Vec<(String, String)>, String> {
         for (name, value) in meta {
-            if HeaderName::from_lowercase(name.as_bytes()).is_err() {
+            if !rules::is_metadata_name(name) {
                 return Err(format!("meta {name:?}: use lower case letters, digits, `-`, `_` and `.` in a name"));
             }
-            if value.trim_matches([' ', '\t']) != value || HeaderValue::from_bytes(value.as_bytes()).is_err() {
+            if !rules::is_metadata_value(value) {
                 return Err(format!("meta {name:?}: remove line breaks and surrounding spaces from its value"));
             }
         }
-        let charge = meta.iter().map(|(name, value)| (name.len() + value.len()) as u64).sum();
-        if charge > self.limits.max_metadata_size {
+        let metadata = Vec::from_iter(meta.clone());
+        if rules::check_metadata_size(&self.limits, &metadata).is_err() {
             let limit = bytes(self.limits.max_metadata_size);
             return Err(format!(
                 "the metadata is larger than {limit}; raise the Tenant's limits.maxMetadataSize"
             ));
         }
-        Ok(charge)
+        Ok(metadata)
     }
-}
-
-/// Returns the deepest nesting of valid JSON.
-fn json_depth(json: &[u8]) -> usize {
-    let mut depth = 0_usize;
-    let mut deepest = 0;
-    let mut in_string = false;
-    let mut bytes = json.iter();
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'\\' => drop(bytes.next()),
-            b'"' => in_string = !in_string,
-            b'[' | b'{' if !in_string => depth += 1,
-            b']' | b'}' if !in_string => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        deepest = deepest.max(depth);
-    }
-    deepest
 }

@@ -8,6 +8,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use kvfleet_api::record::rules::default_ttl_ms;
 use kvfleet_redis::value::Type;
 use tokio::sync::mpsc;
 
@@ -147,7 +148,7 @@ impl Sink {
             Err(detail) => return self.refuse(position, Invalid::new(&record.key, detail)),
         };
         if encoded.gets_default_ttl
-            && let Some(ms) = self.rules.default_ttl_ms()
+            && let Some(ms) = default_ttl_ms(&self.rules.limits)
         {
             let ttl = kvfleet_units::duration::format(ms);
             self.remark(&format!(

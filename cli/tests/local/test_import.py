@@ -108,6 +108,7 @@ INVALID = [
     ({"key": "future", "value": "", "timestamp": "2999-01-01T00:00:00Z"}, "in the future"),
     ({"key": "counter", "kind": "counter", "value": "+1"}, "64-bit integer"),
     ({"key": "meta", "value": "", "meta": {"Owner": "ann"}}, "lower case"),
+    ({"key": "envelope", "value": "1", "content_type": "application/vnd.kv.item+json"}, "media type of a value"),
     ({"key": "deep", "value": json.loads("[" * 129 + "]" * 129)}, "128 levels"),
     ({"key": "typo", "value": "", "tll": 5}, "unknown field `tll`"),
     ({"key": "no value"}, "exactly one of"),
@@ -132,9 +133,14 @@ def test_invalid_records_stop_a_file_before_its_first_write(kv, group):
 
 
 def test_record_that_only_the_member_rejects_is_reported(kv, group):
-    content = ndjson([{"key": "a", "value": "1", "content_type": "application/vnd.kv.item+json"}, {"key": "b", "value": "2"}])
-    assert 'stopped at line 1, key "a"' in run_import(kv, content, code=2).stderr
-    assert counts(run_import(kv, content, "--skip-invalid", "-ojson", code=8)) == (1, 0, 1)
+    def spoil(handler, forward):
+        handler.body = handler.body.replace(b"item+yaml", b"item+json")
+        return forward()
+
+    content = ndjson([{"key": "a", "value": "1", "content_type": "application/vnd.kv.item+yaml"}, {"key": "b", "value": "2"}])
+    with intercepting_batches(kv, group, spoil) as proxied:
+        assert 'stopped at line 1, key "a"' in run_import(proxied, content, code=2).stderr
+        assert counts(run_import(proxied, content, "--skip-invalid", "-ojson", code=8)) == (1, 0, 1)
     assert values(group) == {"b": "2"}
 
 
@@ -232,21 +238,32 @@ def test_terminal_shows_progress(kv):
 
 
 @contextlib.contextmanager
-def losing_responses(kv, group, is_lost):
-    """Returns `kv` behind a proxy that forwards every request, and drops the response to the nth batch if `is_lost(n)`."""
-    batches = []
+def intercepting_batches(kv, group, intercept):
+    """Returns `kv` behind a proxy that forwards every request, but responds to a batch with `intercept(handler, forward)`."""
 
     class Forwarding(Handler):
-        def respond(self):
+        def forward(self):
             response = group.http.request(self.command, group.members[0].url + self.path, headers=dict(self.headers), content=self.body)
-            if self.path.endswith("/batch"):
-                batches.append(self.path)
-                if is_lost(len(batches)):
-                    return None
             return response.status_code, response.content
+
+        def respond(self):
+            return intercept(self, self.forward) if self.path.endswith("/batch") else self.forward()
 
     with Server(Forwarding) as server:
         yield kv.with_env(KVFLEET_ENDPOINT=f"{server.url}/api/v1/tenants/acme")
+
+
+@contextlib.contextmanager
+def losing_responses(kv, group, is_lost):
+    """Returns `kv` behind a proxy that drops the response to the nth batch if `is_lost(n)`."""
+    batches = []
+
+    def lose(_, forward):
+        batches.append(forward())
+        return None if is_lost(len(batches)) else batches[-1]
+
+    with intercepting_batches(kv, group, lose) as proxied:
+        yield proxied
     assert any(map(is_lost, [len(batches) - 1, len(batches)]))
 
 

@@ -24,6 +24,16 @@ pub fn parse(text: &str) -> Result<Duration, UnitError> {
     milliseconds(text).map(Duration::from_millis)
 }
 
+/// Like [`milliseconds`], for a TTL: a number without a unit is seconds.
+pub fn ttl_milliseconds(text: &str) -> Result<u64, UnitError> {
+    let is_bare = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    if is_bare {
+        milliseconds(&format!("{text}s"))
+    } else {
+        milliseconds(text)
+    }
+}
+
 /// Like [`parse`], but returns milliseconds, rounded down. A non-zero duration is at least 1 ms, because zero often means "never".
 pub fn milliseconds(text: &str) -> Result<u64, UnitError> {
     let error = |problem| UnitError {

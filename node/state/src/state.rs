@@ -46,12 +46,15 @@ pub use entries::{
     response::{OpOutcome, Response, WritePart},
     write::{Check, Otherwise, Write},
 };
+pub use kvfleet_api::record::{
+    list::{for_each as each_element, text_limit as list_text_limit},
+    rules::parse_counter,
+};
 pub use level::{Level, LevelSupport};
 pub use long_write::{commands::LongWriteStep, slice::Slice, table::LongWrite};
 pub use machine::Machine;
 pub use maintenance::WorkLimit;
 pub use operation::checks;
-pub use operation::parse_counter;
 pub use operation::{
     Add, CounterResult, Delete, DeleteResult, ListResult, NewValue, OpResponse, Operation, Pop, Push, Put, PutPaged, PutResult, Timed,
     Update,
@@ -59,7 +62,6 @@ pub use operation::{
 };
 pub use paging::{MAX_FLAT_ELEMENTS, PagingEvent};
 pub use publisher::{KeyChange, KeyWatch, PrefixChange, Stopped, TenantWatch, TrackedTenant, Views, WrittenKey};
-pub use rows::list::{for_each as each_element, text_limit as list_text_limit};
 pub use rows::usage::encode_usage;
 pub use rows::{
     digest::{Checkpoint, Digest},

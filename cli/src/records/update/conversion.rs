@@ -2,8 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use kvfleet_api::{Code, export::parts::Shape, record::Kind};
-use serde::{Deserialize, de::IgnoredAny};
+use kvfleet_api::{
+    Code,
+    export::parts::Shape,
+    record::{Kind, rules::check_value},
+};
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::{
@@ -88,10 +92,10 @@ impl Envelope {
         };
         let text = text.trim_ascii();
 
+        let is_valid = check_value(needed, text.as_bytes()).is_ok();
         match needed {
-            Kind::Counter => text.parse::<i64>().is_ok_and(|number| number.to_string() == text),
-            Kind::List => serde_json::from_str::<Vec<String>>(text).is_ok(),
-            _ => text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok(),
+            Kind::Counter | Kind::List => is_valid,
+            _ => text.starts_with(['{', '[']) && is_valid,
         }
     }
 

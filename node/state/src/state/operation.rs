@@ -14,7 +14,6 @@ mod put;
 mod put_paged;
 mod update;
 
-pub use add::parse_counter;
 pub use add::{Add, CounterResult};
 pub use delete::{Delete, DeleteResult};
 pub use key_slot::PutResult;

@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use kvfleet_api::record::rules::MAX_JSON_DEPTH as MAX_DEPTH;
 use serde_json::value::RawValue;
-
-use super::kind::MAX_DEPTH;
 
 /// A longer body has no canonical form, which bounds the memory for its members.
 const MAX_BODY_BYTES: usize = 4 << 20;

@@ -30,14 +30,7 @@ fn parse_ttl(text: &str) -> Result<Ttl, Failure> {
     if text == "null" {
         return Ok(Ttl::Never);
     }
-    // A bare number is seconds.
-    let is_bare = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    let ms = if is_bare {
-        duration_ms(&format!("{text}s"))
-    } else {
-        duration_ms(text)
-    };
-    match ms {
+    match kvfleet_units::duration::ttl_milliseconds(text).ok() {
         None => Err(invalid(
             "ttl",
             "write seconds (90) or a duration such as 90s, 1.5h or 1d12h (units: w, d, h, m, s, ms); 0 = no expiry",

@@ -4,7 +4,11 @@ use std::borrow::Cow;
 
 use axum::http::HeaderValue;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use kvfleet_api::{Code, path::TENANTS};
+use kvfleet_api::{
+    Code,
+    path::TENANTS,
+    record::rules::{self, InvalidKey},
+};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::{
@@ -65,13 +69,11 @@ fn apply_encoding<'a>(text: Cow<'a, str>, encoding: Option<&str>) -> Result<Cow<
 
 /// Checks the rules that apply to the keys of all tenants.
 pub(in crate::http) fn check(key: Cow<'_, str>) -> Result<Cow<'_, str>, Failure> {
-    if key.is_empty() {
-        return Err(invalid("the key is empty; it must have at least one character"));
+    match rules::check_key(&key) {
+        Ok(()) => Ok(key),
+        Err(InvalidKey::Empty) => Err(invalid("the key is empty; it must have at least one character")),
+        Err(InvalidKey::Nul) => Err(invalid("the key must not contain NUL (%00)")),
     }
-    if key.contains('\0') {
-        return Err(invalid("the key must not contain NUL (%00)"));
-    }
-    Ok(key)
 }
 
 /// Percent-decodes once. `+` stays as it is, because this is a path and not a form.

@@ -1,26 +1,15 @@
 //! Determines the kind of a value from `KV-Kind`, or else from `Content-Type`, and validates the value against it. A value is never
 //! changed, except for the text encoding of JSON and lists.
 
-use std::borrow::Cow;
-
-use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
-use kvfleet_api::{Code, header as kv};
-use serde::de::IgnoredAny;
-
-use super::{headers, reject};
-use crate::{
-    protocol::problem::Failure,
-    state::{Kind, each_element, parse_counter},
+use axum::http::{HeaderMap, HeaderName, header};
+pub(in crate::http) use kvfleet_api::record::rules::{ITEM_TYPE, is_media_type, is_too_deep, media_type};
+use kvfleet_api::{
+    Code, header as kv,
+    record::rules::{self, InvalidValue, MAX_JSON_DEPTH, MAX_TYPE_BYTES},
 };
 
-/// The media type of an envelope.
-pub(in crate::http) const ITEM_TYPE: &str = "application/vnd.kv.item+json";
-
-/// A media type is stored with the record but not charged to the quota, so it must be short.
-const MAX_TYPE_BYTES: usize = 256;
-
-/// Nesting limit of a JSON value, equal to that of serde and of patches. Most JSON parsers have such a limit, or overflow their stack.
-pub(in crate::http) const MAX_DEPTH: usize = 128;
+use super::{headers, reject};
+use crate::{protocol::problem::Failure, state::Kind};
 
 /// The kind and media type that the headers of a write declare.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,12 +54,6 @@ impl DeclaredKind {
     }
 }
 
-/// Tests whether a media type from a JSON body can be sent as a header.
-pub(in crate::http) fn is_media_type(text: &str) -> bool {
-    // No stricter than for a header, because an import must accept every stored media type. `from_str` would reject non-ASCII text.
-    text.len() <= MAX_TYPE_BYTES && text.trim() == text && HeaderValue::from_bytes(text.as_bytes()).is_ok() && media_type(text) != ITEM_TYPE
-}
-
 /// Rejects a body whose `Content-Type` is set and is not JSON.
 pub(in crate::http) fn check_json(headers: &HeaderMap) -> Result<(), Failure> {
     check_media(headers, "application/json")
@@ -88,78 +71,29 @@ pub(in crate::http) fn check_media(headers: &HeaderMap, expected: &str) -> Resul
 
 /// Checks that a value is valid for this kind.
 pub(in crate::http) fn check(kind: Kind, value: &[u8]) -> Result<(), Failure> {
-    let reject = |detail: String| Failure::new(Code::InvalidBody, detail).pointer("");
-    if kind == Kind::Bytes {
-        return Ok(());
-    }
-    let text = std::str::from_utf8(value).map_err(|error| {
-        let offset = error.valid_up_to();
-        reject(format!(
-            "the value is not UTF-8 (byte {offset}); convert text to UTF-8, or send binary data with KV-Kind: bytes"
-        ))
-    })?;
-    if kind == Kind::Json {
-        let not_json = |error| {
-            let detail = format!("the value is not valid JSON: {error}; send it with KV-Kind: string, or correct it");
-            crate::protocol::json::explain_encoding(value).map_or_else(|| reject(detail), |failure| failure.pointer(""))
-        };
-        serde_json::from_str::<IgnoredAny>(text).map_err(not_json)?;
-        if is_too_deep(value) {
-            return Err(reject(format!(
-                "the value is nested more than {MAX_DEPTH} levels deep; send it with KV-Kind: string, or flatten it"
-            )));
+    let detail = match rules::check_value(kind, value) {
+        Ok(()) => return Ok(()),
+        Err(InvalidValue::NotUtf8(offset)) => {
+            format!("the value is not UTF-8 (byte {offset}); convert text to UTF-8, or send binary data with KV-Kind: bytes")
         }
-    }
-    if kind == Kind::List {
-        let not_list = |error| {
-            reject(format!(
-                "a list is a JSON array of strings: {error}; correct it, or send it with KV-Kind: json"
-            ))
-        };
-        each_element(value, |_| {}).map_err(not_list)?;
-    }
-    if kind == Kind::Counter && parse_counter(value).is_none() {
-        return Err(reject(
-            "a counter must be a 64-bit integer, such as -17, without a plus sign or leading zeros".to_owned(),
-        ));
-    }
-    Ok(())
-}
-
-/// Tests whether JSON is nested deeper than [`MAX_DEPTH`].
-pub(in crate::http) fn is_too_deep(json: &[u8]) -> bool {
-    // Fast path: nearly every value has fewer opening brackets than that in total.
-    if json.iter().filter(|byte| matches!(byte, b'[' | b'{')).count() <= MAX_DEPTH {
-        return false;
-    }
-    let mut depth = 0_usize;
-    let mut in_string = false;
-    let mut is_escaped = false;
-    json.iter().any(|byte| {
-        match byte {
-            _ if is_escaped => is_escaped = false,
-            b'\\' => is_escaped = true,
-            b'"' => in_string = !in_string,
-            b'[' | b'{' if !in_string => depth += 1,
-            b']' | b'}' if !in_string => depth = depth.saturating_sub(1),
-            _ => {}
+        Err(InvalidValue::NotJson(error)) => match crate::protocol::json::explain_encoding(value) {
+            Some(failure) => return Err(failure.pointer("")),
+            None => format!("the value is not valid JSON: {error}; send it with KV-Kind: string, or correct it"),
+        },
+        Err(InvalidValue::TooDeep) => {
+            format!("the value is nested more than {MAX_JSON_DEPTH} levels deep; send it with KV-Kind: string, or flatten it")
         }
-        depth > MAX_DEPTH
-    })
+        Err(InvalidValue::NotList(error)) => {
+            format!("a list is a JSON array of strings: {error}; correct it, or send it with KV-Kind: json")
+        }
+        Err(InvalidValue::NotCounter) => "a counter must be a 64-bit integer, such as -17, without a plus sign or leading zeros".to_owned(),
+    };
+    Err(Failure::new(Code::InvalidBody, detail).pointer(""))
 }
 
 /// The kinds for which a value is valid.
 pub(in crate::http) fn valid_kinds(value: &[u8]) -> Vec<Kind> {
     Kind::ALL.iter().copied().filter(|kind| check(*kind, value).is_ok()).collect()
-}
-
-/// The media type in lower case, without parameters.
-pub(in crate::http) fn media_type(text: &str) -> Cow<'_, str> {
-    let mut media = Cow::from(text.split(';').next().unwrap_or_default().trim());
-    if media.bytes().any(|byte| byte.is_ascii_uppercase()) {
-        media.to_mut().make_ascii_lowercase();
-    }
-    media
 }
 
 fn kind_for_media(media: &str) -> Kind {
@@ -184,6 +118,8 @@ pub(in crate::http) fn default_type(kind: Kind) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use axum::http::HeaderValue;
+
     use super::*;
 
     fn declared(pairs: &[(&'static str, &'static str)]) -> Result<Kind, Code> {
@@ -224,9 +160,9 @@ mod tests {
         assert!(fits(Kind::Json, b" {\"a\": 1e999, \"a\": 2} ") && fits(Kind::Json, b"null"));
         assert!(fits(Kind::List, b" [\"a\", \"\"] ") && fits(Kind::List, b"[]"));
         let deep = |levels| "[".repeat(levels) + "\"\\\"[{\"" + &"]".repeat(levels);
-        assert!(fits(Kind::Json, deep(MAX_DEPTH).as_bytes()) && !fits(Kind::Json, deep(MAX_DEPTH + 1).as_bytes()));
+        assert!(fits(Kind::Json, deep(MAX_JSON_DEPTH).as_bytes()) && !fits(Kind::Json, deep(MAX_JSON_DEPTH + 1).as_bytes()));
         assert!(
-            fits(Kind::Json, format!("[{}1]", "[],".repeat(MAX_DEPTH)).as_bytes()),
+            fits(Kind::Json, format!("[{}1]", "[],".repeat(MAX_JSON_DEPTH)).as_bytes()),
             "wide but not deep"
         );
         for (kind, value) in [

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use kvfleet_api::header as kv;
+use kvfleet_api::{header as kv, record::rules};
 use serde::{
     Deserializer,
     de::{Error as _, MapAccess, Visitor},
@@ -88,14 +88,13 @@ pub(in crate::http) fn from_body(meta: Option<BTreeMap<String, String>>, pointer
     let meta = meta.unwrap_or_default();
     for (name, value) in &meta {
         let pointer = format!("{pointer}/meta/{}", name.replace('~', "~0").replace('/', "~1"));
-        let header = HeaderName::try_from(format!("{}{name}", kv::META_PREFIX));
-        if name.is_empty() || header.is_err() || name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        if !rules::is_metadata_name(name) {
             return Err(invalid(
                 &pointer,
                 "a name becomes part of a header name: use lower case letters, digits, `-`, `_` and `.`",
             ));
         }
-        if value.trim_matches([' ', '\t']) != value || HeaderValue::from_bytes(value.as_bytes()).is_err() {
+        if !rules::is_metadata_value(value) {
             return Err(invalid(
                 &pointer,
                 "the value is sent as a header, so it must not have line breaks, or leading or trailing spaces",
@@ -111,6 +110,23 @@ pub(in crate::http) fn to_headers(metadata: &[(String, String)], headers: &mut H
         // Always succeeds, because metadata is validated when it is written.
         if let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value.as_bytes())) {
             headers.insert(name, value);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rules_accept_exactly_what_a_header_can_hold() {
+        let long = [65_527, 65_528].map(|length| "a".repeat(length));
+        for text in (0..=u8::MAX).map(|code| format!("a{}b", char::from(code))).chain(long) {
+            let name = HeaderName::try_from(format!("{}{text}", kv::META_PREFIX));
+            let is_name = name.is_ok_and(|name| name.as_str().ends_with(&text));
+            let is_value = HeaderValue::from_bytes(text.as_bytes()).is_ok();
+            assert_eq!(rules::is_metadata_name(&text), is_name, "{text:?}");
+            assert_eq!(rules::is_metadata_value(&text), is_value, "{text:?}");
         }
     }
 }

@@ -14,7 +14,7 @@ use super::operations::present;
 use crate::protocol::json::ObjectDeserializer;
 
 /// Nesting limit of a patch. Each level is a stack frame.
-const MAX_DEPTH: usize = 128;
+const MAX_DEPTH: usize = kvfleet_api::record::rules::MAX_JSON_DEPTH;
 
 /// Work budget of a patch, in addition to eight times the size of the value and the patch. One unit is a byte read or copied, or a member
 /// visited.

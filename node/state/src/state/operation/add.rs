@@ -1,6 +1,7 @@
 //! Adds to a counter.
 
 use bytes::Bytes;
+use kvfleet_api::record::rules::parse_counter;
 
 use super::{
     checks::{self, Condition, Ttl},
@@ -76,10 +77,4 @@ impl Add {
         let written = slot.write(batch, content, expires_at_ms)?;
         Ok(CounterResult { value, written })
     }
-}
-
-/// Parses a counter, which must be an `i64` in canonical decimal form.
-pub fn parse_counter(digits: &[u8]) -> Option<i64> {
-    let text = std::str::from_utf8(digits).ok()?;
-    text.parse().ok().filter(|number: &i64| number.to_string() == text)
 }

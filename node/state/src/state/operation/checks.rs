@@ -1,14 +1,16 @@
 //! Validation rules shared by all operations. Each rule exists once: `app` calls the same functions before it proposes.
 
-use kvfleet_api::tenant::{Access, TenantLimits, TenantState, bounds};
+use kvfleet_api::{
+    record::{
+        Kind,
+        rules::{self, Violation},
+    },
+    tenant::{Access, TenantLimits, TenantState},
+};
 
 use crate::state::codec::numbered::choice;
 use crate::state::entries::refusal::Refusal;
-use crate::state::rows::{
-    list::{self, List},
-    record::metadata_bytes,
-    usage::QuotaUsage,
-};
+use crate::state::rows::{list::List, usage::QuotaUsage};
 use crate::state::tenants::Tenant;
 
 /// Checks that the tenant accepts writes.
@@ -51,51 +53,39 @@ pub(crate) fn condition(condition: Condition, revision: Option<u64>) -> Result<(
     }
 }
 
+impl From<Violation> for Refusal {
+    fn from(violation: Violation) -> Self {
+        match violation {
+            Violation::KeyTooLong(limit) => Refusal::KeyTooLong { limit },
+            Violation::MetadataTooLarge(limit) => Refusal::MetadataTooLarge { limit },
+            Violation::ValueTooLarge(limit) => Refusal::ValueTooLarge { limit },
+            Violation::ListTooLong(limit) => Refusal::ListTooLong { limit },
+            Violation::TtlTooShort => Refusal::TtlTooShort,
+            Violation::TtlAboveMaximum(limit_ms) => Refusal::TtlAboveMaximum { limit_ms },
+        }
+    }
+}
+
 /// Checks the key length and the metadata size. Independent of stored state.
 pub fn sizes(limits: &TenantLimits, key: &str, metadata: &[(String, String)]) -> Result<(), Refusal> {
-    if key.chars().count() > limits.max_key_length as usize {
-        return Err(Refusal::KeyTooLong {
-            limit: limits.max_key_length,
-        });
-    }
-    let limit = bounds::key_bytes(limits.max_key_length);
-    if key.len() > limit as usize {
-        return Err(Refusal::KeyTooLong { limit });
-    }
+    rules::check_key_length(limits, key)?;
     metadata_size(limits, metadata)
 }
 
 pub(crate) fn metadata_size(limits: &TenantLimits, metadata: &[(String, String)]) -> Result<(), Refusal> {
-    if metadata_bytes(metadata) > limits.max_metadata_size {
-        return Err(Refusal::MetadataTooLarge {
-            limit: limits.max_metadata_size,
-        });
-    }
-    Ok(())
+    Ok(rules::check_metadata_size(limits, metadata)?)
 }
 
-/// Checks the size of a value as sent. A list is checked again by its elements, because its JSON syntax is not charged.
+/// Checks the size of a value as sent.
 pub fn value_size(limits: &TenantLimits, is_list: bool, bytes: usize) -> Result<(), Refusal> {
-    let limit = if is_list { list::text_limit(limits) } else { limits.max_value_size };
-    if bytes as u64 > limit {
-        return Err(Refusal::ValueTooLarge {
-            limit: limits.max_value_size,
-        });
-    }
-    Ok(())
+    let kind = if is_list { Kind::List } else { Kind::Bytes };
+    Ok(rules::check_value_size(limits, kind, bytes as u64)?)
 }
 
 /// Checks a list against the tenant's length and size limits.
 pub(crate) fn list(limits: &TenantLimits, list: &List) -> Result<(), Refusal> {
-    if list.count > limits.max_list_length {
-        let limit = limits.max_list_length;
-        return Err(Refusal::ListTooLong { limit });
-    }
-    if list.bytes > limits.max_value_size || list.json_len() > list::text_limit(limits) {
-        let limit = limits.max_value_size;
-        return Err(Refusal::ValueTooLarge { limit });
-    }
-    Ok(())
+    rules::check_list_size(limits, list.count, list.bytes)?;
+    Ok(rules::check_value_size(limits, Kind::List, list.json_len())?)
 }
 
 /// The requested lifetime of a record.
@@ -118,29 +108,18 @@ choice!("TTL", Ttl or Default { 1 = Never, 2 = For(milliseconds), 3 = Until(at_m
 /// Computes a record's expiry time. It is always after `now_ms`, so no record is written already expired and no `ttl`
 /// row is written before the sweep cursor.
 pub fn expiry(ttl: Ttl, now_ms: u64, limits: &TenantLimits) -> Result<Option<u64>, Refusal> {
-    let ceiling = limits
-        .ttl_max_ms
-        .map_or(bounds::TTL_MAX_MS, |maximum| maximum.clamp(bounds::TTL_MIN_MS, bounds::TTL_MAX_MS));
-    let duration_ms = match ttl {
-        Ttl::Default => match limits.ttl_default_ms.or(limits.ttl_max_ms) {
-            None => return Ok(None),
-            Some(duration_ms) => duration_ms.clamp(bounds::TTL_MIN_MS, ceiling),
-        },
-        Ttl::Never => match limits.ttl_max_ms {
-            None => return Ok(None),
-            Some(_) => return Err(Refusal::TtlAboveMaximum { limit_ms: ceiling }),
-        },
-        Ttl::For(duration_ms) => duration_ms,
-        Ttl::Until(at_ms) => at_ms.saturating_sub(now_ms),
-        Ttl::At(at_ms) => return Ok(Some(now_ms.saturating_add(at_ms.saturating_sub(now_ms).clamp(1, ceiling)))),
+    let ttl_ms = match ttl {
+        Ttl::Default => rules::default_ttl_ms(limits),
+        Ttl::Never => None,
+        Ttl::For(ttl_ms) => Some(ttl_ms),
+        Ttl::Until(at_ms) => Some(at_ms.saturating_sub(now_ms)),
+        Ttl::At(at_ms) => {
+            let ttl_ms = at_ms.saturating_sub(now_ms).clamp(1, rules::max_ttl_ms(limits));
+            return Ok(Some(now_ms.saturating_add(ttl_ms)));
+        }
     };
-    if duration_ms < bounds::TTL_MIN_MS {
-        return Err(Refusal::TtlTooShort);
-    }
-    if duration_ms > ceiling {
-        return Err(Refusal::TtlAboveMaximum { limit_ms: ceiling });
-    }
-    Ok(Some(now_ms.saturating_add(duration_ms)))
+    rules::check_ttl(limits, ttl_ms)?;
+    Ok(ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms)))
 }
 
 /// The row that a write replaces.

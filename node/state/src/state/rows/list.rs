@@ -6,14 +6,12 @@
 //!
 //! `operation::checks` enforces limits and quotas, and `batch` writes the rows.
 
-use std::{borrow::Cow, collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kvfleet_api::tenant::{TenantLimits, bounds};
-use serde::{
-    Deserialize, Deserializer,
-    de::{Error, SeqAccess, Visitor},
-};
+use kvfleet_api::record::list::element_charge;
+pub(crate) use kvfleet_api::record::list::{charge, for_each, text_limit};
+use serde::Deserialize;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use crate::{
@@ -25,10 +23,6 @@ use crate::{
 const CHUNK_BYTES: usize = 1 << 10;
 /// Row indexes start in the middle of the range, so that a list can grow in both directions.
 const START_INDEX: u64 = 1 << 63;
-/// Maximum list length for any tenant.
-pub(crate) const MAX_ELEMENTS: usize = bounds::LIST_LENGTH_MAX as usize;
-/// Maximum JSON text of a list written at once. Below the size limit of a command.
-const MAX_TEXT_BYTES: u64 = 12 << 20;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -44,7 +38,7 @@ numbers!("list end", ListEnd { 1 = Head, 2 = Tail });
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct List {
     pub count: u64,
-    /// Bytes charged to the quota. An empty element counts as one byte, because it takes space too.
+    /// Bytes charged to the quota.
     pub bytes: u64,
     /// Total size of the elements as JSON strings.
     text_len: u64,
@@ -120,57 +114,6 @@ impl List {
             Some(_) => Bytes::new(),
         }
     }
-}
-
-/// Returns the limit on a list's JSON text, which allows for quotes, commas and escapes in addition to the elements.
-pub fn text_limit(limits: &TenantLimits) -> u64 {
-    limits.max_value_size.saturating_mul(2).clamp(64 << 10, MAX_TEXT_BYTES)
-}
-
-/// Returns the quota charge of a JSON array, or `None` if it is not an array of strings.
-pub(crate) fn charge(json: &[u8]) -> Option<u64> {
-    let mut bytes = 0;
-    for_each(json, |element| bytes += element_charge(element)).ok()?;
-    Some(bytes)
-}
-
-fn element_charge(element: &str) -> u64 {
-    element.len().max(1) as u64
-}
-
-/// Calls `visit` for each string of a JSON array.
-///
-/// # Errors
-/// Fails if the input is not an array of strings or has more than `MAX_ELEMENTS`. `visit` may already have been called by then.
-pub fn for_each(json: &[u8], visit: impl FnMut(&str)) -> Result<(), serde_json::Error> {
-    struct Strings<F>(F);
-
-    impl<'de, F: FnMut(&str)> Visitor<'de> for Strings<F> {
-        type Value = ();
-
-        fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-            formatter.write_str("an array of strings")
-        }
-
-        fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<(), A::Error> {
-            #[derive(Deserialize)]
-            struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
-
-            let mut count = 0;
-            while let Some(Text(element)) = items.next_element()? {
-                count += 1;
-                if count > MAX_ELEMENTS {
-                    return Err(A::Error::custom(format_args!("a list has at most {MAX_ELEMENTS} elements")));
-                }
-                (self.0)(&element);
-            }
-            Ok(())
-        }
-    }
-
-    let mut deserializer = serde_json::Deserializer::from_slice(json);
-    deserializer.deserialize_seq(Strings(visit))?;
-    deserializer.end()
 }
 
 type ReadRow<'r> = dyn FnMut(u64) -> Result<Bytes, StoreError> + 'r;
@@ -481,7 +424,7 @@ mod tests {
 
     #[test]
     fn list_matches_model_under_random_pushes_and_pops() {
-        let seed = std::env::var("KVFLEET_SEED").map_or_else(|_| fastrand::u64(..), |seed| seed.parse().unwrap());
+        let seed = kvfleet_harness::cases::seed().unwrap_or_else(|| fastrand::u64(..));
         println!("KVFLEET_SEED={seed}");
         let mut rng = fastrand::Rng::with_seed(seed);
         for _ in 0..5 {
@@ -528,16 +471,5 @@ mod tests {
         let text = swapped.first().unwrap().1.clone();
         swapped.first_mut().unwrap().1 = std::mem::replace(&mut swapped.get_mut(last).unwrap().1, text);
         assert!(!assemble(&swapped), "row order is verified");
-    }
-
-    #[test]
-    fn only_an_array_of_strings_is_a_list() {
-        assert_eq!(charge(br#" ["a", "", "\u0041b"] "#), Some(4));
-        assert_eq!(charge(b"[]"), Some(0));
-        for other in [&b""[..], b"{}", b"[1]", b"[\"a\", null]", b"[\"a\"] x", b"\"a\"", b"[\"\xff\"]"] {
-            assert_eq!(charge(other), None, "{other:?}");
-        }
-        let long = |elements: usize| format!("[{}]", vec!["\"\""; elements].join(","));
-        assert!(charge(long(MAX_ELEMENTS).as_bytes()).is_some() && charge(long(MAX_ELEMENTS + 1).as_bytes()).is_none());
     }
 }

@@ -22,6 +22,7 @@ use crate::{
 };
 
 pub use kvfleet_api::record::Kind;
+pub(crate) use kvfleet_api::record::rules::charge;
 
 /// Values up to this size are stored in the header. For smaller values a second row to write, find and remove costs more than it saves (a
 /// third of the write rate with 256-byte records). Larger values would be copied repeatedly by header compactions.
@@ -274,14 +275,4 @@ impl Deref for StoredHeader {
     fn deref(&self) -> &Header {
         &self.header
     }
-}
-
-/// Returns the total size of metadata names and values.
-pub(crate) fn metadata_bytes(metadata: &[(String, String)]) -> u64 {
-    metadata.iter().map(|(name, value)| (name.len() + value.len()) as u64).sum()
-}
-
-/// Returns the quota charge of a record with a value of `value` bytes.
-pub(crate) fn charge(key: &str, value: u64, metadata: &[(String, String)]) -> u64 {
-    (key.len() as u64 + metadata_bytes(metadata)).saturating_add(value)
 }

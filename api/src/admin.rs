@@ -267,10 +267,17 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
+    /// A member that has not responded to the leader for longer than this is unreachable. Longer than the default election timeout.
+    pub const MAX_SILENCE_MS: u64 = 2_000;
     /// The `reason` of a member that needs a restart, because its block cache does not fit its memory limit any more.
     pub const MEMORY_LIMIT_LOWERED: &str = "MemoryLimitLowered";
     /// The `reason` of a member whose Redis port has recently rewritten a large collection for each of many changes.
     pub const COLLECTIONS_REWRITTEN: &str = "CollectionsRewritten";
+
+    /// Whether the leader that has sent this report is in contact with `member`, or is that member.
+    pub fn hears(&self, member: &MemberInfo) -> bool {
+        member.id == self.id || member.heard_ms.is_some_and(|age| age <= Self::MAX_SILENCE_MS)
+    }
 
     /// Describes [`MemberReport::COLLECTIONS_REWRITTEN`], if that is the reason.
     pub fn rewrite_warning(&self) -> Option<String> {
@@ -304,6 +311,9 @@ pub const MIN_FILE_SYSTEM_BYTES: u64 = 96 << 20;
 
 /// The lowest feature level at which a member serves requests. It is the level of the previous release.
 pub const LEVEL_FLOOR: u32 = 10;
+/// The first release that supports [`LEVEL_FLOOR`]. Its members can share a group with earlier ones, and with those of this release. Its
+/// operator rolls members of 0.2.0 and later.
+pub const FLOOR_RELEASE: &str = "0.7.0";
 
 /// Body of `PUT /admin/fenced`, which returns 204.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

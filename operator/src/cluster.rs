@@ -31,6 +31,8 @@ mod steady_state;
 mod validate;
 mod window;
 
+pub use status::members::member_role;
+
 use std::{
     sync::Arc,
     time::{Duration, Instant},

@@ -9,20 +9,17 @@ use std::{
 
 use futures::{StreamExt, future::join_all, stream};
 use kvfleet_api::admin::{MemberReport, MemberState};
-use kvfleet_client::admin::AdminClient;
+use kvfleet_client::admin::{AdminClient, Endpoint};
 use kvfleet_identity::Role;
 use kvfleet_sync::locked::Locked;
-use tokio::{net::lookup_host, time::timeout};
 
 use super::{
     certificates::Certificates,
-    options::{Endpoint, MemberOptions},
+    options::{MemberOptions, parse_member},
     request::{AdminPort, IDLE_TIMEOUT},
 };
 use crate::error::{Error, Reason, Result};
 
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
-const MAX_ADDRESSES_PER_NAME: usize = 1_024;
 const CONCURRENT_REPORTS: usize = 64;
 
 /// A member that has responded.
@@ -78,7 +75,7 @@ struct Discovery {
 impl Members {
     /// Checks the flags and loads the certificates, whose role must permit what `role` permits. Sends no request.
     pub fn new(options: &MemberOptions, role: Role) -> Result<Self> {
-        let endpoints: Vec<_> = options.member.iter().map(|text| Endpoint::parse(text)).collect::<Result<_>>()?;
+        let endpoints: Vec<_> = options.member.iter().map(|text| parse_member(text)).collect::<Result<_>>()?;
         if endpoints.is_empty() {
             return Err(Error::invalid(
                 "--member is required: give the HOST[:PORT] of the members' admin ports",
@@ -183,13 +180,12 @@ impl Members {
 
     /// Returns the error of a name that has never resolved.
     async fn resolve(&self, discovery: &mut Discovery) -> Option<Error> {
-        let endpoints = self.0.endpoints.iter();
-        let lookups = endpoints.map(|endpoint| timeout(RESOLVE_TIMEOUT, lookup_host((endpoint.host.clone(), endpoint.port))));
-        let results = join_all(lookups.collect::<Vec<_>>()).await;
+        let lookups: Vec<_> = self.0.endpoints.iter().map(Endpoint::resolve).collect();
+        let results = join_all(lookups).await;
         let mut unresolved = None;
         for (index, (endpoint, result)) in self.0.endpoints.iter().zip(results).enumerate() {
-            match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-                Ok(addresses) => drop(discovery.addresses.insert(index, addresses.take(MAX_ADDRESSES_PER_NAME).collect())),
+            match result {
+                Ok(addresses) => drop(discovery.addresses.insert(index, addresses)),
                 Err(_) if discovery.addresses.contains_key(&index) => {}
                 Err(error) => {
                     let message = format!(

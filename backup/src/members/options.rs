@@ -1,12 +1,8 @@
 //! The flags that name the members.
 
-use std::{
-    fmt,
-    net::{IpAddr, SocketAddr},
-    path::PathBuf,
-};
+use std::path::PathBuf;
 
-use kvfleet_api::port;
+use kvfleet_client::admin::Endpoint;
 
 use crate::error::{Error, Result};
 
@@ -24,37 +20,11 @@ pub struct MemberOptions {
     pub shards: Option<u32>,
 }
 
-/// A value of `--member`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Endpoint {
-    pub(super) host: String,
-    pub(super) port: u16,
-}
-
-impl Endpoint {
-    pub(super) fn parse(text: &str) -> Result<Self> {
-        let text = text.trim();
-        let endpoint = |host: &dyn fmt::Display, port| Endpoint {
-            host: host.to_string(),
-            port,
-        };
-        if let Ok(address) = text.parse::<SocketAddr>() {
-            return Ok(endpoint(&address.ip(), address.port()));
-        }
-        if let Ok(address) = text.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
-            return Ok(endpoint(&address, port::ADMIN));
-        }
-        let (host, port) = text
-            .split_once(':')
-            .map_or((text, Some(port::ADMIN)), |(host, port)| (host, port.parse().ok()));
-        let is_name = !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-        // The text is not quoted, because a URL may contain a password.
-        let message = "--member must be HOST or HOST:PORT, without a scheme or a path, such as kv-0.example.com:9443";
-        match port {
-            Some(port) if is_name => Ok(endpoint(&host, port)),
-            _ => Err(Error::invalid(message)),
-        }
-    }
+/// Parses a value of `--member`.
+pub(super) fn parse_member(text: &str) -> Result<Endpoint> {
+    // The text is not quoted, because a URL may contain a password.
+    let message = "--member must be HOST or HOST:PORT, without a scheme or a path, such as kv-0.example.com:9443";
+    Endpoint::parse(text).ok_or_else(|| Error::invalid(message))
 }
 
 #[cfg(test)]
@@ -71,11 +41,11 @@ mod tests {
             ("[::1]", "::1", 9443),
             ("[::1]:2", "::1", 2),
         ] {
-            let endpoint = Endpoint::parse(text).unwrap();
+            let endpoint = parse_member(text).unwrap();
             assert_eq!((endpoint.host.as_str(), endpoint.port), (host, port));
         }
         for text in ["", "https://user:secret@kv", "kv:port", "kv:70000", "kv/admin", ":1"] {
-            let message = Endpoint::parse(text).unwrap_err().message;
+            let message = parse_member(text).unwrap_err().message;
             assert!(message.contains("--member") && !message.contains("secret"), "{message}");
         }
     }

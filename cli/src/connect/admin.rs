@@ -2,26 +2,21 @@
 
 use std::{
     collections::BTreeSet,
-    net::{IpAddr, SocketAddr},
+    net::SocketAddr,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
-use kvfleet_api::{admin::MemberReport, port};
-use kvfleet_client::admin::{self, AdminClient, AdminTls};
+use kvfleet_api::admin::MemberReport;
+use kvfleet_client::admin::{self, AdminClient, AdminTls, Endpoint};
 use kvfleet_identity::{Certificate, Identity, TlsMaterial};
-use reqwest::{RequestBuilder, Url, redirect::Policy};
-use tokio::{
-    net::lookup_host,
-    time::{Instant, timeout, timeout_at},
-};
+use reqwest::{RequestBuilder, redirect::Policy};
+use tokio::time::{Instant, timeout_at};
 
 use super::options::{ADMIN_VARIABLE, read_text};
 use crate::error::{Error, ErrorKind, Result, chain, root_cause};
 
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
-const MAX_ADDRESSES_PER_NAME: usize = 256;
 /// The wait for the other reports after the first.
 const OTHER_REPORTS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -56,24 +51,14 @@ impl AdminOptions {
     }
 }
 
-/// Returns `host:port`.
-fn parse_endpoint(text: &str) -> Result<String> {
+fn parse_endpoint(text: &str) -> Result<Endpoint> {
+    let text = text.trim().trim_matches(['"', '\'']);
+    let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
+    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let is_admin_url = scheme.eq_ignore_ascii_case("https") && (path.is_empty() || path.starts_with("admin"));
     // The text is not quoted, because a URL may hold a password.
     let invalid = || Error::usage("--admin must be an https URL or HOST[:PORT], such as kv-0.example.com:9443");
-    let text = text.trim().trim_matches(['"', '\'']);
-    if let Ok(address) = text.parse::<IpAddr>() {
-        return Ok(SocketAddr::new(address, port::ADMIN).to_string());
-    }
-    let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
-    // With its own scheme, the parser would drop the port 443.
-    let url = Url::parse(&format!("admin://{rest}")).map_err(|_| invalid())?;
-    let is_admin_path = matches!(url.path(), "" | "/") || url.path().starts_with("/admin");
-    let is_valid = scheme.eq_ignore_ascii_case("https") && url.username().is_empty() && url.password().is_none() && is_admin_path;
-    if !is_valid {
-        return Err(invalid());
-    }
-    let host = url.host_str().ok_or_else(invalid)?;
-    Ok(format!("{host}:{}", url.port().unwrap_or(port::ADMIN)))
+    Endpoint::parse(authority).filter(|_| is_admin_url).ok_or_else(invalid)
 }
 
 /// The members behind `--admin`. Clones share connections.
@@ -83,7 +68,7 @@ pub struct Admin {
     /// The cluster that the certificate is for. Members of other clusters are rejected.
     pub cluster_id: String,
     pub client: AdminClient,
-    endpoints: Vec<String>,
+    endpoints: Vec<Endpoint>,
     http: reqwest::Client,
 }
 
@@ -133,7 +118,7 @@ impl AdminReports {
 }
 
 impl Admin {
-    fn new(endpoints: Vec<String>, directory: &Path, timeout: Duration) -> Result<Self> {
+    fn new(endpoints: Vec<Endpoint>, directory: &Path, timeout: Duration) -> Result<Self> {
         let invalid = |problem: &dyn std::fmt::Display| Error::usage(format!("--tls-dir {}: {problem}", directory.display()));
         // A member's own certificate may read everything, but not write.
         let name = if directory.join("operator.crt").exists() {
@@ -185,7 +170,7 @@ impl Admin {
 
     /// Requests the report of every address of every `--admin` value. Fails if no member responds.
     pub async fn reports(&self) -> Result<AdminReports> {
-        let resolved = join_all(self.endpoints.iter().map(|endpoint| resolve(endpoint))).await;
+        let resolved = join_all(self.endpoints.iter().map(Endpoint::resolve)).await;
         let addresses: BTreeSet<SocketAddr> = resolved.iter().flatten().flatten().copied().collect();
         let request = |address| async move { (address, Box::pin(self.client.members(address)).await) };
         let mut pending: FuturesUnordered<_> = addresses.into_iter().map(request).collect();
@@ -203,7 +188,7 @@ impl Admin {
                 Err(error) => errors.push((address, self.error(&error))),
             }
         }
-        let failure = |(endpoint, addresses): (&String, Result<Vec<SocketAddr>>)| {
+        let failure = |(endpoint, addresses): (&Endpoint, std::io::Result<Vec<SocketAddr>>)| {
             let error = match addresses {
                 // A name such as `localhost` responds in only one of its address families.
                 Ok(addresses) if members.iter().any(|member| addresses.contains(&member.address)) => return None,
@@ -214,7 +199,7 @@ impl Admin {
                         .min_by_key(|error| error.kind == ErrorKind::Unavailable);
                     error.unwrap_or_else(|| Error::unavailable("no response"))
                 }
-                Err(error) => error,
+                Err(error) => Error::unavailable(format!("cannot resolve the name: {error}")),
             };
             Some(error.context(format!("--admin {endpoint}")))
         };
@@ -246,13 +231,6 @@ impl Admin {
     }
 }
 
-async fn resolve(endpoint: &str) -> Result<Vec<SocketAddr>> {
-    let found = timeout(RESOLVE_TIMEOUT, lookup_host(endpoint)).await;
-    let addresses = found.unwrap_or_else(|elapsed| Err(elapsed.into()));
-    let addresses = addresses.map_err(|error| Error::unavailable(format!("cannot resolve the name: {error}")))?;
-    Ok(addresses.take(MAX_ADDRESSES_PER_NAME).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -267,7 +245,7 @@ mod tests {
             ("::1", "[::1]:9443"),
             ("https://[::1]:2", "[::1]:2"),
         ] {
-            assert_eq!(parse_endpoint(text).unwrap(), endpoint);
+            assert_eq!(parse_endpoint(text).unwrap().to_string(), endpoint);
         }
         for text in ["", "https://me:secret@kv", "http://kv", "kv:secret", "kv:70000", "kv/api/v1", ":1"] {
             let message = parse_endpoint(text).unwrap_err().message;

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redis::{Cmd, FromRedisValue, Value, cmd};
+use kvfleet_redis::{escape::DATABASES, request};
+use redis::{Arg, Cmd, FromRedisValue, Value, cmd};
 
 use super::observation::{Observation, OwnCalls};
 use crate::{
@@ -12,9 +13,6 @@ use crate::{
 
 /// The number of keys that are read together. Each may need one of the 1,024 cursors of a connection to the Redis port.
 pub const BATCH_KEYS: usize = 500;
-const KVFLEET_DATABASES: i64 = 16;
-/// The limit of a command on the Redis port, which closes the connection after a larger one.
-const KVFLEET_COMMAND_BYTES: usize = 16 << 20;
 /// The size of a value if MEMORY is not allowed.
 const ASSUMED_BYTES: u64 = 64 << 10;
 const PIPELINE_COMMANDS: usize = 2_000;
@@ -235,7 +233,7 @@ impl<'a> Endpoint<'a> {
     pub fn databases(&mut self) -> Result<Vec<i64>> {
         // The INFO of the Redis port may be a few seconds old.
         if self.is_kvfleet {
-            return Ok((0..KVFLEET_DATABASES).collect());
+            return Ok((0..DATABASES).map(i64::from).collect());
         }
         let listed = self.info(Some("keyspace"))?;
         let mut databases: BTreeSet<_> = listed.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok()).collect();
@@ -299,7 +297,7 @@ impl<'a> Endpoint<'a> {
 
     /// Sends the commands of several keys, and returns the first error of each key.
     pub fn write(&mut self, edits: Vec<Vec<Cmd>>) -> Result<Vec<Option<String>>> {
-        let fits = |command: &Cmd| !self.is_kvfleet || command.get_packed_command().len() <= KVFLEET_COMMAND_BYTES;
+        let fits = |command: &Cmd| !self.is_kvfleet || fits_redis_port(command);
         let edits: Vec<_> = edits.into_iter().map(|edit| edit.iter().all(fits).then_some(edit)).collect();
         let lengths: Vec<_> = edits.iter().map(|edit| edit.as_ref().map(Vec::len)).collect();
         self.own_calls.writes += lengths.iter().flatten().sum::<usize>() as u64;
@@ -345,4 +343,11 @@ fn check_state(reply: &Value) -> Result<()> {
         code if code == "TRYAGAIN" || details.starts_with("outcome unknown") => Err(Error::unavailable(details)),
         _ => Ok(()),
     }
+}
+
+/// The Redis port closes the connection after a command that is too large.
+fn fits_redis_port(command: &Cmd) -> bool {
+    let bytes = |argument| if let Arg::Simple(bytes) = argument { Some(bytes) } else { None };
+    let arguments: Vec<&[u8]> = command.args_iter().filter_map(bytes).collect();
+    request::size(&arguments) <= request::MAX_COMMAND_BYTES
 }

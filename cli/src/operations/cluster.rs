@@ -21,6 +21,8 @@ use crate::{
 
 /// Owns the fields that the commands write.
 pub const FIELD_MANAGER: &str = "kubectl-kv";
+/// A write fails if the operator has just written the status, which it does every second during moves.
+const WRITE_ATTEMPTS: usize = 20;
 
 /// Returns the Tenant of `-t`, if that is given.
 pub async fn selected_tenant(context: &Context) -> Result<Option<Tenant>> {
@@ -132,6 +134,24 @@ impl<'a> ClusterApi<'a> {
             return Err(Error::not_found(format!("{} was deleted and created again", label(&cluster))));
         }
         Ok((cluster, object))
+    }
+
+    /// Reads the object as in [`ClusterApi::get_with_json`], and passes it to `write`. Repeats both while `write` returns `None`, which
+    /// means that the object has changed since it was read.
+    pub async fn edit<T>(&self, write: impl AsyncFn(&KvCluster, &Value) -> Result<Option<T>>) -> Result<T> {
+        for attempt in 0..WRITE_ATTEMPTS {
+            // The client repeats a write whose response was 503 or 504, so the change behind a conflict may be this command's own.
+            let (cluster, object) = self.get_with_json().await.map_err(|error| match attempt {
+                0 => error,
+                _ => Error::new(ErrorKind::OutcomeUnknown, error),
+            })?;
+            if let Some(result) = write(&cluster, &object).await? {
+                return Ok(result);
+            }
+        }
+        Err(Error::unavailable(
+            "the KvCluster keeps changing, so the edit was not made: try again",
+        ))
     }
 
     /// Like [`ClusterApi::patch_spec`], for fields of `spec.maintenance`.

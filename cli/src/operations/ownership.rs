@@ -8,10 +8,8 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use super::cluster::{ClusterApi, FIELD_MANAGER};
-use crate::error::{Error, Result};
+use crate::error::Result;
 
-/// Each attempt to write fails if the operator has just written the status.
-const WRITE_ATTEMPTS: usize = 20;
 /// Managers that apply manifests without server-side apply. Their entries look like those of a single edit.
 const CLIENT_SIDE_APPLIERS: [&str; 4] = ["argocd-controller", "helm", "helm-controller", "kubectl-client-side-apply"];
 
@@ -28,8 +26,7 @@ pub fn appliers(object: &impl ResourceExt) -> BTreeSet<&str> {
 
 /// Gives up the plugin's ownership of the fields of `spec.maintenance`. Their values and the generation stay.
 pub async fn release_maintenance(api: &ClusterApi<'_>) -> Result<()> {
-    for _ in 0..WRITE_ATTEMPTS {
-        let cluster = api.get().await?;
+    api.edit(async |cluster, _| {
         let mut entries = cluster.managed_fields().to_vec();
         let own = entries.iter_mut().filter(|entry| entry.manager.as_deref() == Some(FIELD_MANAGER));
         for fields in own.filter_map(|entry| entry.fields_v1.as_mut()?.0.as_object_mut()) {
@@ -41,9 +38,10 @@ pub async fn release_maintenance(api: &ClusterApi<'_>) -> Result<()> {
                 fields.remove("f:spec");
             }
         }
-        if entries == cluster.managed_fields() || api.set_managed_fields(&cluster, &entries).await?.is_some() {
-            return Ok(());
+        if entries == cluster.managed_fields() {
+            return Ok(Some(()));
         }
-    }
-    Err(Error::unavailable("the KvCluster keeps changing"))
+        Ok(api.set_managed_fields(cluster, &entries).await?.map(drop))
+    })
+    .await
 }

@@ -5,7 +5,7 @@ mod selection;
 
 use std::time::Duration;
 
-use kvfleet_crds::KvCluster;
+use kvfleet_crds::{KvCluster, cluster::Tenancy};
 use serde_json::{Value, json};
 
 use self::selection::Selected;
@@ -19,11 +19,6 @@ use crate::{
     error::{Error, Result},
     output,
 };
-
-/// Each attempt to write fails if the operator has just written the status, which it does every second during moves.
-const WRITE_ATTEMPTS: usize = 20;
-/// The limit in the CRD's schema, whose message names no remedy.
-const MAX_PINS: usize = 256;
 
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("placement").required(true).args(["shard", "unpin"]))]
@@ -110,29 +105,26 @@ fn manifest_warning(cluster: &KvCluster) -> Option<String> {
 
 /// Returns the new list. A merge patch replaces a whole list, so it is conditional on the version that was read.
 async fn write_pin(api: &ClusterApi<'_>, tenant: &str, args: &Args) -> Result<Vec<Value>> {
-    for _ in 0..WRITE_ATTEMPTS {
-        let (cluster, object) = api.get_with_json().await?;
-        check_active(&cluster)?;
+    api.edit(async |cluster, object| {
+        check_active(cluster)?;
         // As JSON, so that the other entries keep the fields of a newer release.
         let pins = object.pointer("/spec/tenancy/placement").and_then(Value::as_array);
         let mut pins = pins.cloned().unwrap_or_default();
         if cluster.spec.tenancy.pinned_shard(tenant) == args.shard {
-            return Ok(pins);
+            return Ok(Some(pins));
         }
         pins.retain(|pin| pin.get("tenant").is_none_or(|name| name != tenant));
         if let Some(shard) = args.shard {
-            check_new_pin(&cluster, shard, pins.len())?;
+            check_new_pin(cluster, shard, pins.len())?;
             pins.push(json!({"tenant": tenant, "shard": shard}));
         }
         let spec = json!({"tenancy": {"placement": (!pins.is_empty()).then_some(&pins)}});
         if args.dry_run {
-            return api.check_spec(&spec).await.map(|()| pins);
+            return api.check_spec(&spec).await.map(|()| Some(pins));
         }
-        if api.patch_spec(&cluster, &spec).await?.is_some() {
-            return Ok(pins);
-        }
-    }
-    Err(Error::unavailable("the KvCluster keeps changing; nothing was changed: try again"))
+        Ok(api.patch_spec(cluster, &spec).await?.map(|_| pins))
+    })
+    .await
 }
 
 fn check_new_pin(cluster: &KvCluster, shard: u32, other_pins: usize) -> Result<()> {
@@ -144,9 +136,11 @@ fn check_new_pin(cluster: &KvCluster, shard: u32, other_pins: usize) -> Result<(
             shards.saturating_sub(1)
         )));
     }
-    if other_pins >= MAX_PINS {
+    // The message of the CRD's schema names no remedy.
+    if other_pins >= Tenancy::MAX_PINS {
         return Err(Error::conflict(format!(
-            "spec.tenancy.placement of {label} has the maximum of {MAX_PINS} pins; remove one with `kubectl kv move TENANT --unpin`"
+            "spec.tenancy.placement of {label} has the maximum of {} pins; remove one with `kubectl kv move TENANT --unpin`",
+            Tenancy::MAX_PINS
         )));
     }
     Ok(())

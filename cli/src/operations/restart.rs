@@ -22,8 +22,6 @@ use crate::{
     output::{Confirmation, Output, count},
 };
 
-/// Each attempt to write fails if the operator has just written the status.
-const WRITE_ATTEMPTS: usize = 10;
 /// The resolution of `restartedAt` and of a pod's creation time.
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -114,16 +112,14 @@ fn describe(cluster: &KvCluster, now: Timestamp) -> String {
 async fn request(api: &ClusterApi<'_>) -> Result<(KvCluster, Timestamp)> {
     let earliest = api.kubernetes.server_time().await?.checked_add(SECOND).map_err(Error::other)?;
     tokio::time::sleep(SECOND).await;
-    for _ in 0..WRITE_ATTEMPTS {
-        let cluster = api.get().await?;
-        check_restartable(&cluster)?;
+    api.edit(async |cluster, _| {
+        check_restartable(cluster)?;
         // Taken after the read, so that the write never lowers the time of a concurrent restart.
         let time = api.kubernetes.server_time().await?.max(earliest);
-        if let Some(patched) = api.patch_maintenance(&cluster, &json!({"restartedAt": time})).await? {
-            return Ok((patched, time));
-        }
-    }
-    Err(Error::unavailable("the KvCluster keeps changing; nothing was changed: try again"))
+        let patched = api.patch_maintenance(cluster, &json!({"restartedAt": time})).await?;
+        Ok(patched.map(|patched| (patched, time)))
+    })
+    .await
 }
 
 async fn pods(api: &ClusterApi<'_>) -> Result<Vec<Pod>> {

@@ -5,6 +5,9 @@
 //! an effect is never retried automatically.
 
 mod connections;
+mod endpoint;
+
+pub use endpoint::Endpoint;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 

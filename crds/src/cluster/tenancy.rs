@@ -34,7 +34,7 @@ pub struct Tenancy {
     ///
     /// Removing an entry leaves the tenant where it is, and cancels a move that is still copying. `status.moves` shows the progress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["tenant"]))]
+    #[schemars(length(max = Tenancy::MAX_PINS), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["tenant"]))]
     pub placement: Vec<Pin>,
 }
 
@@ -60,6 +60,9 @@ fn replace_default(field: &mut Schema, replacement: impl Fn(&str) -> String) {
 }
 
 impl Tenancy {
+    /// The maximum length of `placement`.
+    pub const MAX_PINS: usize = 256;
+
     /// Returns the shard that `placement` pins this tenant to.
     pub fn pinned_shard(&self, tenant: &str) -> Option<u32> {
         self.placement.iter().find(|pin| pin.tenant == tenant).map(|pin| pin.shard)

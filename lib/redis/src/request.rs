@@ -7,6 +7,8 @@ use bytes::{Buf, Bytes, BytesMut};
 use crate::number::parse_integer;
 use crate::reply::{write_blob, write_number};
 
+/// Limit on the [`size`] of a command, and of the commands of a transaction together.
+pub const MAX_COMMAND_BYTES: usize = 16 << 20;
 /// The memory of an argument in addition to its bytes.
 const ARGUMENT_OVERHEAD: usize = 32;
 /// A marker, a 64-bit integer and CRLF.
@@ -98,8 +100,8 @@ impl Parser {
 }
 
 /// The memory of a command in bytes.
-pub fn size(command: &[Bytes]) -> usize {
-    command.iter().map(|argument| argument.len() + ARGUMENT_OVERHEAD).sum()
+pub fn size(command: &[impl AsRef<[u8]>]) -> usize {
+    command.iter().map(|argument| argument.as_ref().len() + ARGUMENT_OVERHEAD).sum()
 }
 
 /// Appends a command to `out`, as an array of bulk strings.

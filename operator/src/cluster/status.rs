@@ -9,7 +9,7 @@ mod colocation;
 mod conditions;
 pub mod events;
 mod maintenance;
-mod members;
+pub mod members;
 mod memory_limit;
 pub mod merge;
 mod overcommit;

@@ -1,16 +1,13 @@
 //! Summarises a cluster without Kubernetes, from the reports of its members.
 
-use kvfleet_api::admin::{MemberInfo, MemberReport, MemberState, Role};
-use kvfleet_crds::cluster::MemberRole;
+use kvfleet_api::admin::{MemberInfo, MemberReport, MemberState};
+use kvfleet_operator::cluster::member_role;
 
 use super::{
     health::{Health, Verdict},
     model::{ClusterSummary, MemberSummary, ShardSummary},
 };
 use crate::connect::{AdminMember, AdminReports};
-
-/// Longer than the default election timeout.
-const SILENCE_MS: u64 = 2_000;
 
 impl ClusterSummary {
     /// A member that was not reached counts as healthy only if its primary reports that it is caught up.
@@ -56,14 +53,6 @@ fn names<'a>(members: impl Iterator<Item = &'a MemberSummary>) -> String {
     members.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-fn role(role: Role) -> MemberRole {
-    match role {
-        Role::Primary => MemberRole::Primary,
-        Role::Follower => MemberRole::Follower,
-        Role::Learner => MemberRole::Learner,
-    }
-}
-
 fn summarise_shard(reports: &AdminReports, index: u32) -> ShardSummary {
     let view = reports.best_informed(index).map(|member| &member.report);
     let primary = reports.primary(index).map(|member| &member.report);
@@ -79,7 +68,7 @@ fn summarise_shard(reports: &AdminReports, index: u32) -> ShardSummary {
             name: info.name.clone(),
             shard: index,
             id: Some(info.id.to_string()),
-            role: Some(role(info.role)),
+            role: Some(member_role(info.role)),
             voter: info.voter,
             responds: (!reports.failures.is_empty()).then_some(false),
             note: note.map(str::to_owned),
@@ -96,7 +85,7 @@ fn summarise_shard(reports: &AdminReports, index: u32) -> ShardSummary {
             name: report.name.clone(),
             shard: index,
             id: Some(report.id.to_string()),
-            role: report.role.map(role),
+            role: report.role.map(member_role),
             ready: Some(report.ready),
             responds: Some(true),
             note: note(report, info),
@@ -157,8 +146,7 @@ fn judge(reports: &AdminReports, shard: &ShardSummary) -> Verdict {
     let primary = reports.primary(index).map(|member| &member.report);
     if let Some(primary) = primary {
         let voters = primary.members.iter().filter(|info| info.voter);
-        let is_heard = |info: &&MemberInfo| info.id == primary.id || info.caught_up || info.heard_ms.is_some_and(|ms| ms < SILENCE_MS);
-        if voters.clone().filter(is_heard).count() * 2 <= voters.count() {
+        if voters.clone().filter(|info| info.caught_up || primary.hears(info)).count() * 2 <= voters.count() {
             let message = format!("the primary {leader} has no contact with a majority of shard {index}");
             return Verdict::new(Health::Unavailable, "QuorumLost", message);
         }

@@ -26,8 +26,6 @@ use crate::{
 };
 
 const FIELD: &str = "/spec/maintenance/switchover";
-/// Each attempt to write fails if the operator has just written the status.
-const WRITE_ATTEMPTS: usize = 10;
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Request<'a> {
@@ -178,22 +176,16 @@ impl Request<'_> {
     async fn submit(&self) -> Result<()> {
         // A null removes the target of an earlier request.
         let fields = json!({"switchover": {"shard": self.before.shard, "term": self.before.term, "to": self.target}});
-        for attempt in 0..WRITE_ATTEMPTS {
-            let (cluster, object) = self.api.get_with_json().await.map_err(|error| match attempt {
-                0 => error,
-                _ => Error::new(ErrorKind::OutcomeUnknown, error),
-            })?;
-            // The client repeats a write whose response was 503 or 504, and that may have taken effect.
+        let write = async |cluster: &KvCluster, object: &Value| {
+            // An earlier attempt may have taken effect.
             if object.pointer(FIELD) == Some(&self.field()) {
-                return Ok(());
+                return Ok(Some(()));
             }
-            check_active(&cluster)?;
-            self.check_no_other(&cluster, &object)?;
-            if self.api.patch_maintenance(&cluster, &fields).await?.is_some() {
-                return Ok(());
-            }
-        }
-        Err(Error::unavailable("the KvCluster keeps changing; nothing was changed: try again"))
+            check_active(cluster)?;
+            self.check_no_other(cluster, object)?;
+            Ok(self.api.patch_maintenance(cluster, &fields).await?.map(drop))
+        };
+        self.api.edit(write).await
     }
 
     /// Returns the leadership once the term of the request has ended.

@@ -84,7 +84,7 @@ pub(super) fn level(text: &str) -> Result<Level, String> {
             "must be a feature level between {} and {}, which this release supports; remove the flag, or run release {} for a lower level",
             Level::FLOOR,
             Level::NEWEST,
-            Level::FLOOR_RELEASE
+            kvfleet_api::admin::FLOOR_RELEASE
         )
     })
 }

@@ -35,7 +35,10 @@ use kvfleet_node_core::{
     protocol::problem::Failure,
 };
 use kvfleet_node_state::state::{Tenant, TenantId};
-use kvfleet_redis::{reply::Reply, request};
+use kvfleet_redis::{
+    reply::Reply,
+    request::{self, MAX_COMMAND_BYTES},
+};
 use kvfleet_sync::locked::Locked;
 use tokio::time::Instant;
 
@@ -53,8 +56,6 @@ use crate::redis::timing::JobTiming;
 use crate::redis::tracking::{options::Options, tracker::TrackingGuard};
 use crate::redis::watches::Watch;
 
-/// Limit on a command, and on the commands of a transaction together.
-const MAX_COMMAND_BYTES: usize = 16 << 20;
 const MAX_PENDING_UNITS: usize = 1_024;
 /// The memory of a parsed command beyond its [`request::size`]: its unit, its outcome and the allocator's rounding.
 const CALL_BYTES: usize = 128;

@@ -8,11 +8,11 @@
 use std::fmt;
 
 use bytes::Bytes;
-use kvfleet_api::admin::LevelRange;
+use kvfleet_api::admin::{FLOOR_RELEASE, LevelRange};
 use prost::encoding::WireType;
 
 use super::codec::{
-    DecodeError,
+    DecodeError, Outline,
     fields::{Field, Output},
 };
 use crate::storage::StoreError;
@@ -26,8 +26,6 @@ impl Level {
     pub const FIRST: Level = Level(1);
     /// The lowest level at which this binary serves, and which it requires of its peers.
     pub const FLOOR: Level = Level(kvfleet_api::admin::LEVEL_FLOOR);
-    /// The first release that supports [`Level::FLOOR`]. Its members can share a group with earlier ones, and with this binary.
-    pub const FLOOR_RELEASE: &str = "0.7.0";
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level(10);
 
@@ -37,7 +35,7 @@ impl Level {
             "run release {} on every member, restarting one at a time and beginning with those that are not ready. Remove holdLevel, \
              --hold-level and --max-level until the shard is at level {}. If the data directories survive a restart, you can instead stop \
              all members and start them with this release",
-            Level::FLOOR_RELEASE,
+            FLOOR_RELEASE,
             Level::FLOOR
         )
     }
@@ -110,6 +108,10 @@ impl Field for Level {
 
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         u32::take(wire, bytes).map(Level)
+    }
+
+    fn outline(&self) -> Outline {
+        self.0.outline()
     }
 }
 

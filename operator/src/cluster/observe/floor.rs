@@ -3,7 +3,7 @@
 //! A current member refuses the peers of such a group, or is never ready beside them, and a member of 0.1.0 is migrated irreversibly. So no
 //! pod may get another image until every old pod has stopped. Shards forward requests to each other, so one old shard holds back all.
 
-use kvfleet_api::admin::{LEVEL_FLOOR, MemberReport, MemberState};
+use kvfleet_api::admin::{FLOOR_RELEASE, LEVEL_FLOOR, MemberReport, MemberState};
 use kvfleet_crds::conditions::Reason;
 
 use super::{Observed, hibernation, pods::template_image};
@@ -12,8 +12,6 @@ use crate::{
     error::Error,
 };
 
-/// The oldest release that supports [`LEVEL_FLOOR`]. Its operator rolls members of 0.2.0 and later.
-const FLOOR_RELEASE: &str = "0.7.0";
 /// Stands for the level of release 0.1.0, which has none.
 pub const LEVEL_OF_0_1: u32 = 0;
 
@@ -160,7 +158,7 @@ mod tests {
     use super::*;
     use crate::cluster::{
         fixtures::{observed, pod, report},
-        observe::stateful_set::StatefulSetInfo,
+        observe::StatefulSetInfo,
     };
 
     const FILE: &str = "{storage: {size: 1Gi}}";

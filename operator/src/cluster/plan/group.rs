@@ -4,9 +4,6 @@ use kvfleet_api::admin::{ChangeKind, ChangeStage, MemberInfo, MemberReport, Memb
 
 use crate::cluster::observe::{Observed, members::primary, sizing::ordinal};
 
-/// A member that has not responded to the leader for longer than this counts as unreachable.
-const MAX_SILENCE_MS: u64 = 2_000;
-
 /// A group as its leader reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupView {
@@ -43,14 +40,13 @@ impl GroupView {
         let (leader, _) = primary(observed)?;
         let report = leader.report.as_ref()?;
         let names = observed.names();
-        let is_reachable = |member: &MemberInfo| member.id == report.id || member.heard_ms.is_some_and(|age| age <= MAX_SILENCE_MS);
         let member = |member: &MemberInfo| GroupMember {
             id: member.id,
             pod: member.name.clone(),
             ordinal: ordinal(&names, &member.name),
             voter: member.voter,
             caught_up: member.caught_up,
-            reachable: is_reachable(member),
+            reachable: report.hears(member),
         };
         Some(GroupView {
             members: report.members.iter().map(member).collect(),
@@ -123,7 +119,7 @@ mod tests {
         assert_eq!(GroupView::of(&shard), None);
         let mut leader = report(0, Role::Primary);
         leader.members[1].heard_ms = Some(30);
-        leader.members[2].heard_ms = Some(MAX_SILENCE_MS + 1);
+        leader.members[2].heard_ms = Some(MemberReport::MAX_SILENCE_MS + 1);
         leader.members[2].name = "foreign-s0-2".to_owned();
         leader.members[2].caught_up = false;
         shard.members[0].report = Some(leader);

@@ -52,7 +52,7 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
                 pod: member.pod.clone(),
                 id,
                 role: match report {
-                    Some(report) => report.role.map(role),
+                    Some(report) => report.role.map(member_role),
                     None => kept.and_then(|kept| kept.role),
                 },
                 voter,
@@ -85,7 +85,8 @@ fn free_space(before: Option<Quantity>, disk: Option<DiskStats>, usage_due: bool
     kept.or_else(|| Some(rounded(free, Some(size))))
 }
 
-fn role(role: Role) -> MemberRole {
+/// Converts the role in a member's report to that in status.
+pub fn member_role(role: Role) -> MemberRole {
     match role {
         Role::Primary => MemberRole::Primary,
         Role::Follower => MemberRole::Follower,

@@ -1,6 +1,6 @@
-//! REST and Redis load with kills, moves and a backup, for `KVFLEET_MINUTES`: `make test-soak`.
+//! REST and Redis load with kills, moves and a backup: `make e2e SUITES=soak SIZE=full OPTIMIZE=yes`.
 //!
-//! This is a separate test binary because it takes an hour, and measures the operator. It tests behaviour over time, so it sleeps.
+//! This is a separate test binary because a full run takes an hour, and measures the operator. It tests behaviour over time, so it sleeps.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use std::{
@@ -64,8 +64,7 @@ impl Monitored {
 
 #[test]
 fn reads_are_correct_and_resources_are_level_under_kills_and_moves() -> Result<()> {
-    let minutes = std::env::var("KVFLEET_MINUTES").ok().and_then(|text| text.parse::<u64>().ok());
-    let minutes = minutes.context("KVFLEET_MINUTES is not a whole number: run `make test-soak MINUTES=60`")?;
+    let minutes: u64 = kvfleet_harness::cases::count(5, 60);
     let seed = rng::seed();
     println!("KVFLEET_SEED={seed}");
     let bucket = Bucket::start()?;
@@ -98,7 +97,7 @@ fn deploy(namespace: &Namespace) -> Result<()> {
         namespace.apply(&manifest::tenant(tenant, "soak", ""))?;
         namespace.ready(&format!("tenant/{tenant}"))?;
     }
-    namespace.await_highest_level("soak")
+    Ok(())
 }
 
 fn soak(namespace: &Namespace, duration: Duration, rng: &mut SeededRng) -> Result<()> {

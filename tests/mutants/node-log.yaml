@@ -62,7 +62,7 @@ find: "        self.active.file.flush().map_err(StopReason::Fatal)?;"
 replace: ""
 prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "power::a_power_cut_loses_no_acknowledged_write"]
-environment: {KVFLEET_CUTS: "3", KVFLEET_SEED: "2"}
+environment: {KVFLEET_SIZE: quick, KVFLEET_SEED: "2"}
 minutes: 10
 ---
 name: recovery-does-not-look-ahead

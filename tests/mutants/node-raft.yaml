@@ -26,7 +26,7 @@ find: "terms.confirm(core).await"
 replace: "terms.confirm(core).now_or_never().flatten().or(core.views.peek().applied().map(|applied| applied.term))"
 prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "pauses::a_leader_that_was_stopped_serves_no_stale_read"]
-environment: {KVFLEET_FREEZES: "40"}
+environment: {KVFLEET_SIZE: full, KVFLEET_SCALE: "8"}
 minutes: 10
 ---
 name: a-leader-without-a-quorum-keeps-its-followers

@@ -1,5 +1,5 @@
 //! Random histories of writes, one per tenant, while the agent and members are killed and a member's history is lost. Every recovery point
-//! must equal the tenant's export after the last write before it. `KVFLEET_HISTORIES` sets their number, and `KVFLEET_SEED` the seed.
+//! must equal the tenant's export after the last write before it. `KVFLEET_SEED` selects other histories.
 
 use std::collections::BTreeMap;
 
@@ -125,8 +125,8 @@ fn tombstones(lines: &str) -> BTreeMap<String, u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_recovery_point_equals_the_tenant_at_its_revision() {
-    let count = cases::variable("KVFLEET_HISTORIES").unwrap_or(cases::count(4, 16));
-    let seed = cases::variable("KVFLEET_SEED").unwrap_or(1);
+    let count: u64 = cases::count(4, 16);
+    let seed = cases::seed().unwrap_or(1);
     // The test kills the leader, so it waits for an election.
     let mut cluster = Cluster::start_with(1, 3, &["--election-timeout=3s"]).await;
     let mut histories = Vec::new();

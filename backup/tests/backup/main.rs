@@ -7,6 +7,6 @@ mod copy;
 mod drill;
 mod harness;
 mod histories;
+mod interop_s3;
 mod members;
 mod restore;
-mod s3;

@@ -22,7 +22,7 @@ fn temp_dir() -> tempfile::TempDir {
 
 #[test]
 #[ignore = "needs curl: make test-interop"]
-fn printed_curl_command_works_and_sigterm_exits_cleanly() {
+fn interop_printed_curl_command_works_and_sigterm_exits_cleanly() {
     let logs = temp_dir();
     let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--listen", "127.0.0.1:0"]);
     let line = member.curl_line();

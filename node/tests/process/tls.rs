@@ -361,7 +361,7 @@ async fn draining_member_sends_goaway_and_finishes_open_streams() {
 
 #[test]
 #[ignore = "needs curl: make test-interop"]
-fn printed_curl_command_works_when_tls_is_required() {
+fn interop_printed_curl_command_works_when_tls_is_required() {
     let logs = tempfile::tempdir().unwrap();
     let mut member = Member::dev(logs.path(), "dev", &["--tls-mode=Required"]);
     let line = member.curl_line();

@@ -21,7 +21,7 @@ fn versions() -> Result<Vec<String>> {
     let lines = list.lines().filter(|line| !line.starts_with('#'));
     let mut versions: Vec<String> = lines.filter_map(|line| line.split(' ').next()).map(str::to_owned).collect();
     ensure!(!versions.is_empty(), "tests/compat/releases lists no release");
-    Ok(versions.split_off(kvfleet_harness::cases::count(versions.len() - 1, 0)))
+    Ok(versions.split_off(kvfleet_harness::cases::by_size(versions.len() - 1, 0)))
 }
 
 /// Extracts the chart and the examples of a release from the git history.

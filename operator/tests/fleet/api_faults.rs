@@ -4,13 +4,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt, stream};
+use kvfleet_harness::{cases, time_limit};
 use serde_json::json;
 
 use crate::{
     convergence::converged,
     harness::{Fleet, proxy::Fault},
     objects::{POD, TENANT},
-    params::{enforces_limits, env_or, seeded_rng},
+    params::seeded_rng,
     run::TestRun,
     workflows::{hibernated, run_scenario, with_baseline},
 };
@@ -21,10 +22,10 @@ const CONCURRENCY: usize = 20;
 fn random_faults_lead_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
         let fleet = Fleet::start().await?;
-        let runs = env_or("KVFLEET_RUNS", 4);
+        let runs: usize = cases::scaled(4);
         fleet.proxy.faults.lock().unwrap().rng = Some(seeded_rng());
         // A failed run does not stop the others: failures are rare, and a second attempt would take just as long.
-        let failed = stream::iter(0..usize::try_from(runs)?)
+        let failed = stream::iter(0..runs)
             .map(|number| run_scenario(&fleet, number))
             .buffer_unordered(CONCURRENCY)
             .filter_map(|result| std::future::ready(result.err()))
@@ -110,7 +111,7 @@ async fn operator_catches_up_after_outage_without_restarts() -> Result<()> {
     run.delete(TENANT, "leaving").await?;
     run.create_tenant("coming", "Retain").await?;
     // Even the default outage outlasts the Lease.
-    let outage = Duration::from_secs(env_or("KVFLEET_OUTAGE_SECONDS", 15));
+    let outage = Duration::from_secs(cases::scaled(15));
     tokio::time::sleep(outage).await;
     ensure!(
         !run.state.borrow().stored_tenant("coming").is_object(),
@@ -123,7 +124,7 @@ async fn operator_catches_up_after_outage_without_restarts() -> Result<()> {
     println!("converged {:.1?} after an outage of {outage:?}", recovered_at.elapsed());
     ensure!(run.state.borrow().starts == starts, "a member was restarted");
     ensure!(
-        !enforces_limits() || recovered_at.elapsed() <= Duration::from_secs(30),
+        !time_limit::is_enforced() || recovered_at.elapsed() <= Duration::from_secs(30),
         "convergence took more than 30 s"
     );
     Ok(())

@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 
 use crate::{
     harness::Fleet,
-    params::{env_or, seeded_rng},
+    params::{seeded_rng, steps_per_fault},
     run::TestRun,
     workflows::{SCENARIOS, Workflow, run_scenario, with_baseline},
 };
@@ -17,7 +17,7 @@ use crate::{
 fn crash_at_any_write_leads_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
         let fleet = Fleet::start().await?;
-        match env_or("KVFLEET_CRASH_ONE_IN", 16) {
+        match steps_per_fault() {
             1 => crash_at_every_write(&fleet, &SCENARIOS).await,
             one_in => crash_at_random_writes(&fleet, one_in).await,
         }

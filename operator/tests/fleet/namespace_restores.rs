@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::{
     harness::Fleet,
     objects::{CLUSTER, JsonExt, PVC, SECRET, TENANT},
-    params::{env_or, seeded_rng},
+    params::{seeded_rng, steps_per_fault},
     run::TestRun,
     simulator::{
         access::check_clients,
@@ -86,9 +86,9 @@ async fn run_scenario(fleet: &Fleet, scenario: usize, mut rng: fastrand::Rng) ->
     Ok(())
 }
 
-/// Runs `workflow`, and restores the namespace after one in `KVFLEET_RESTORE_ONE_IN` steps. It must end while the gate is open.
+/// Runs `workflow`, and restores the namespace after one in [`steps_per_fault`] steps. It must end while the gate is open.
 pub async fn with_restores(run: &TestRun<'_>, rng: fastrand::Rng, workflow: impl Future<Output = Result<()>>) -> Result<()> {
-    run.gate.arm(rng, env_or("KVFLEET_RESTORE_ONE_IN", 16));
+    run.gate.arm(rng, steps_per_fault());
     let result = tokio::select! {
         result = workflow => result,
         Err(error) = restore_after_steps(run) => Err(error),

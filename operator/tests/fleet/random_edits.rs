@@ -10,7 +10,7 @@ use crate::{
     convergence::converged,
     harness::Fleet,
     objects::{CLUSTER, JsonExt, ObjectKind, TENANT},
-    params::{env_or, seeded_rng},
+    params::seeded_rng,
     run::TestRun,
     simulator::state::{PROD, SimState},
 };
@@ -149,7 +149,7 @@ async fn random_walk(fleet: &Fleet, number: u64, mut rng: Rng) -> Result<Vec<Out
     run.edit_cluster(json!({ "tls": { "mode": "Optional" } })).await?;
     run.wait_until(&converged).await?;
     let mut outcomes = Vec::new();
-    for _ in 0..env_or("KVFLEET_EDITS", 24).div_ceil(CONCURRENCY) {
+    for _ in 0..kvfleet_harness::cases::scaled(24_u64).div_ceil(CONCURRENCY) {
         outcomes.push(apply_random_edit(&run, &mut rng).await?);
     }
     Ok(outcomes)

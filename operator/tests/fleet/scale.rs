@@ -8,6 +8,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::jiff::Timestamp;
+use kvfleet_harness::{cases, time_limit};
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -19,7 +20,7 @@ use crate::{
     convergence::converged,
     harness::{ApiRoute, Fleet},
     objects::{JsonExt, SECRET, TENANT},
-    params::{enforces_limits, env_or, seeded_rng, wait_timeout},
+    params::{seeded_rng, wait_timeout},
     run::TestRun,
     simulator::{
         FOREIGN,
@@ -45,20 +46,16 @@ struct Measurements(Vec<&'static str>);
 impl Measurements {
     fn record(&mut self, name: &'static str, value: f64, limit: f64) {
         println!("{name}: {value:.2} (limit: {limit})");
-        self.0.extend((enforces_limits() && value > limit).then_some(name));
+        self.0.extend((time_limit::is_enforced() && value > limit).then_some(name));
     }
 }
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
-    let clusters = env_or("KVFLEET_CLUSTERS", 4);
-    let tenants = env_or("KVFLEET_TENANTS", 20);
-    ensure!(
-        clusters > 0 && tenants >= clusters,
-        "the test needs at least one cluster, and one tenant per cluster"
-    );
-    let idle_time = Duration::from_secs(env_or("KVFLEET_IDLE_SECONDS", 3));
+    let clusters = cases::scaled(4_u64);
+    let tenants = 25 * clusters;
+    let idle_time = Duration::from_secs(cases::scaled(3_u64).min(60));
     let fleet = Fleet::start_with(ApiRoute::Direct).await?;
     let mut measurements = Measurements::default();
     let operator = &fleet.operator;
@@ -68,7 +65,7 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     // The limits of the steady state are for 500 clusters and 10,000 tenants, and grow with a larger fleet.
     let scale = (clusters as f64 / 500.0).max(tenants as f64 / 10_000.0).max(1.0);
 
-    create_foreign_objects(&fleet, env_or("KVFLEET_FOREIGN", 20)).await?;
+    create_foreign_objects(&fleet, cases::scaled(40_u64).min(5_000)).await?;
     // Restart, so that the initial lists include the foreign objects.
     operator.restart();
     sleep(idle_time / 6).await;
@@ -76,7 +73,7 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
 
     let start = Instant::now();
     let since = now();
-    let runs = stream::iter(0..clusters).map(|number| populate(&fleet, number, (tenants + number) / clusters));
+    let runs = stream::iter(0..clusters).map(|number| populate(&fleet, number, tenants / clusters));
     let runs: Vec<TestRun> = runs.buffer_unordered(CONCURRENCY).try_collect().await?;
     let elapsed = start.elapsed();
     let writes = fleet.plane.writes_since(&since)?.len();
@@ -210,7 +207,7 @@ async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_
 async fn latencies(runs: &[TestRun<'_>]) -> Result<[f64; 2]> {
     let mut rng = seeded_rng();
     let mut times = [Vec::new(), Vec::new()];
-    for value in 200..200 + if enforces_limits() { 300 } else { 3 } {
+    for value in 200..200 + if time_limit::is_enforced() { 300 } else { 3 } {
         let run = &runs[rng.usize(..runs.len())];
         let start = Instant::now();
         run.edit_cluster(json!({ "limits": { "scanItems": value } })).await?;

@@ -13,7 +13,7 @@ use crate::{
     convergence::converged,
     harness::{ApiRoute, Fleet},
     objects::{BACKUP, CLUSTER, DEPLOYMENT, JOB, JsonExt, POD, PVC, RESTORE, TENANT},
-    params::{env_or, wait_timeout},
+    params::wait_timeout,
     restores::{commit_tenant, end_job, flag, is_pod_deleted, next_owned_job, released_tenant, repository, start_pod},
     run::TestRun,
     shrinking::{pass_a_minute, polls, scrape},
@@ -89,14 +89,14 @@ async fn wait_for_metric(address: SocketAddr, name: &str, is_expected: fn(f64) -
     }
 }
 
-/// With `KVFLEET_TENANTS=1000`, this measures the operator's part of a promotion.
+/// With `KVFLEET_SCALE=500`, this measures the operator's part of a promotion.
 #[tokio::test]
 async fn tenants_are_adopted_as_they_are_promoted_and_never_before() -> Result<()> {
     let fleet = Fleet::start_with(ApiRoute::Direct).await?;
     let run = TestRun::new(&fleet, 0).await?;
     let follower = create_standby(&run, 1).await?;
     ensure!(flag(&follower, "--standby") == Some("follow") && flag(&follower, "--cluster-id") == Some(PRIMARY));
-    let count = env_or("KVFLEET_TENANTS", 2);
+    let count: u64 = kvfleet_harness::cases::scaled(2);
     for name in (0..count)
         .map(|index| format!("t{index}"))
         .chain(["missing", "foreign"].map(str::to_owned))

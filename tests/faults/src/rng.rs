@@ -51,7 +51,7 @@ impl SeededRng {
 /// If the variable is not a number, because ignoring it would not reproduce the requested run.
 pub fn seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    kvfleet_harness::cases::variable("KVFLEET_SEED").unwrap_or(now.as_micros() as u64 % 1_000_000_000)
+    kvfleet_harness::cases::seed().unwrap_or(now.as_micros() as u64 % 1_000_000_000)
 }
 
 /// Yields `count` consecutive seeds, starting at [`seed`]. Prints each one when its round starts.

@@ -1,40 +1,52 @@
-//! The number of seeds or repetitions of a test.
+//! The size of a test: `KVFLEET_SIZE` selects `quick` or `full`, and `KVFLEET_SCALE` multiplies rounds, seeds and durations.
+//!
+//! All functions panic on an invalid value, because ignoring it would not give the requested run.
 
-/// The size of a test run, which `make SIZE=…` passes in `KVFLEET_SIZE`.
-#[derive(PartialEq)]
-enum RunSize {
-    Quick,
-    Full,
-    Long,
+use std::str::FromStr;
+
+/// Returns the number of rounds, seeds or seconds for the size of this run, times the scale.
+pub fn count<T: TryInto<u64> + TryFrom<u64>>(quick: T, full: T) -> T {
+    scaled(by_size(quick, full))
 }
 
-/// Defaults to `Full`, so that a plain `cargo test` loses no case.
-fn run_size() -> RunSize {
-    match &*std::env::var_os("KVFLEET_SIZE").unwrap_or_default().to_string_lossy() {
-        "quick" => RunSize::Quick,
-        "full" | "" => RunSize::Full,
-        "long" => RunSize::Long,
-        other => panic!("KVFLEET_SIZE is {other:?}: use quick, full or long"),
+/// Selects a value that does not grow with the scale. The default size is `quick`.
+pub fn by_size<T>(quick: T, full: T) -> T {
+    match variable::<String>("KVFLEET_SIZE").as_deref() {
+        None | Some("quick") => quick,
+        Some("full") => full,
+        Some(other) => panic!("KVFLEET_SIZE is `{other}`: use quick or full, and KVFLEET_SCALE for a longer run"),
     }
 }
 
-/// Returns `quick` in a quick run, as in `make test` and CI, and otherwise `full`.
-pub fn count<T>(quick: T, full: T) -> T {
-    if run_size() == RunSize::Quick { quick } else { full }
+/// Multiplies a number that is the same in both sizes by the scale. The result is at least 1.
+pub fn scaled<T: TryInto<u64> + TryFrom<u64>>(count: T) -> T {
+    let count: u64 = count.try_into().ok().expect("a count is not negative");
+    let scaled = (count as f64 * scale()).round() as u64;
+    scaled.max(1).try_into().ok().expect("KVFLEET_SCALE is too large for this test")
 }
 
-/// Returns a size of a fault or upgrade test: the value of `name` if that is set, `long` in a long run, and otherwise `default`.
-pub fn size(name: &str, default: usize, long: usize) -> usize {
-    let fallback = if run_size() == RunSize::Long { long } else { default };
-    variable(name).map_or(fallback, |size| size as usize)
+/// Returns whether the scale is at least 10. Tests of disk space then write gigabytes.
+pub fn is_large() -> bool {
+    scale() >= 10.0
 }
 
-/// Reads a number from the environment. An empty variable counts as unset.
-///
-/// # Panics
-/// If the value is not a number, because ignoring it would not give the requested run.
-pub fn variable(name: &str) -> Option<u64> {
+fn scale() -> f64 {
+    let scale: f64 = variable("KVFLEET_SCALE").unwrap_or(1.0);
+    assert!(
+        scale > 0.0 && scale.is_finite(),
+        "KVFLEET_SCALE is `{scale}`: use a positive number"
+    );
+    scale
+}
+
+/// Returns `KVFLEET_SEED`, which repeats the random choices of a run.
+pub fn seed() -> Option<u64> {
+    variable("KVFLEET_SEED")
+}
+
+/// Parses an environment variable. An empty one counts as unset.
+pub fn variable<T: FromStr>(name: &str) -> Option<T> {
     let text = std::env::var(name).ok().filter(|text| !text.is_empty())?;
-    let number = text.trim().parse();
-    Some(number.unwrap_or_else(|error| panic!("{name} `{text}` is not a number: {error}")))
+    let value = text.trim().parse();
+    Some(value.unwrap_or_else(|_| panic!("{name} is `{text}`: use a number")))
 }

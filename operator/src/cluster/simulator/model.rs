@@ -315,9 +315,8 @@ fn run_seed(seed: u64) {
     );
 }
 
-/// Runs `default` seeds, and reports those that fail. Set `SEEDS=5000` for a longer run.
-fn run_seeds(default: u64, mut run: impl FnMut(u64)) {
-    let seeds = std::env::var("SEEDS").map_or(default, |seeds| seeds.parse().unwrap());
+/// Runs this many seeds, and reports those that fail.
+fn run_seeds(seeds: u64, mut run: impl FnMut(u64)) {
     let failed: Vec<u64> = (0..seeds)
         .filter(|seed| std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(*seed))).is_err())
         .take(20)

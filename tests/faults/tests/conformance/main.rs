@@ -63,7 +63,7 @@ fn the_rust_client_passes_every_scenario() {
 
 #[test]
 #[ignore = "needs nginx: make test-interop"]
-fn the_rust_client_passes_every_scenario_behind_nginx() {
+fn interop_rust_client_passes_every_scenario_behind_nginx() {
     run_scenarios(Route::Nginx);
 }
 

@@ -197,12 +197,12 @@ async fn run_loads(members: [SocketAddr; 2], token: &str) -> Result<()> {
     Ok(())
 }
 
-/// Sends 1,000 increments, and checks the first `KVFLEET_REPLIES` replies. Returns the number of errors.
+/// Sends 1,000 increments, and checks the first replies. Returns the number of errors.
 async fn count((number, connection): (usize, &mut Connection)) -> Result<usize> {
     let command = format!("*2\r\n$4\r\nINCR\r\n$6\r\nc:{number:04}\r\n");
     connection.0.write_all(command.repeat(1_000).as_bytes()).await?;
     let mut refused = 0;
-    for sent in 1..=cases::size("KVFLEET_REPLIES", 5, 1_000) {
+    for sent in 1..=cases::scaled(5_usize).min(1_000) {
         let reply = connection.line().await?;
         refused += usize::from(reply.starts_with('-'));
         ensure!(

@@ -116,7 +116,7 @@ fn connection_flood_kills_no_member_and_loses_no_write() {
         load.wait_for(100).await?;
         let addresses = [0, 1, 2].map(|number| cluster.network.address(number));
         let mut flood = Flood::start(&addresses);
-        load.wait_for(cases::count(500, 1_500)).await?;
+        load.wait_for(cases::by_size(500, 1_500)).await?;
         for member in &cluster.members {
             let log = member.full_log();
             let is_healthy = !log.contains("the process ends") && !log.contains("Too many open files");

@@ -40,7 +40,7 @@ enum DamageOutcome {
 
 #[test]
 fn damaged_member_is_excluded_or_has_all_data() {
-    let rounds = cases::size("KVFLEET_CORRUPTIONS", 5, 200);
+    let rounds = cases::scaled(5);
     let spec = FaultSpec {
         arguments: vec!["--self-replace=true".to_owned()],
         ..FaultSpec::three(Disks::Shared)

@@ -43,17 +43,20 @@ enum Outcome {
     Exited,
 }
 
+/// Keeps a scaled run of this test about as long as that of the others.
+const MAX_ROUNDS: usize = 200;
+
 /// The number of each outcome, by the kind of the damaged file.
 type Outcomes = BTreeMap<String, BTreeMap<Outcome, u32>>;
 
 #[test]
 fn sole_voter_with_a_damaged_file_gives_no_wrong_answer() {
-    run_rounds(1, cases::size("KVFLEET_DAMAGED_STARTS", cases::count(14, 45), 200));
+    run_rounds(1, MAX_ROUNDS.min(cases::count(14, 45)));
 }
 
 #[test]
 fn one_of_three_members_with_a_damaged_file_gives_no_wrong_answer() {
-    run_rounds(3, cases::size("KVFLEET_DAMAGED_STARTS", cases::count(3, 30), 200));
+    run_rounds(3, MAX_ROUNDS.min(cases::count(3, 30)));
 }
 
 /// On a small volume, a few megabytes make a member flush its keyspaces and purge its log.

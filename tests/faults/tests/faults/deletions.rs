@@ -47,7 +47,7 @@ struct Scenario {
 #[ignore = "slow"]
 fn deleting_a_tenant_with_1_mib_values_fits_in_memory_and_keeps_the_writes_of_another() {
     run_deletion(Scenario {
-        rows: if is_full_size() { 1_000 } else { 352 },
+        rows: if cases::is_large() { 1_000 } else { 352 },
         bytes: MIB,
         memory: memory_limit(),
     });
@@ -57,19 +57,15 @@ fn deleting_a_tenant_with_1_mib_values_fits_in_memory_and_keeps_the_writes_of_an
 #[ignore = "slow"]
 fn deleting_a_tenant_with_4_mib_values_fits_in_memory_and_keeps_the_writes_of_another() {
     run_deletion(Scenario {
-        rows: if is_full_size() { 1_001 } else { 88 },
+        rows: if cases::is_large() { 1_001 } else { 88 },
         bytes: 4 * MIB,
         memory: memory_limit(),
     });
 }
 
-fn is_full_size() -> bool {
-    cases::size("KVFLEET_DELETIONS", 0, 1) > 0
-}
-
 /// Less than the tenant's data, but enough for a member, whose bounds on bodies, frames, rows and memtables add up to almost this much.
 fn memory_limit() -> u64 {
-    if is_full_size() { 512 * MIB } else { 320 * MIB }
+    if cases::is_large() { 512 * MIB } else { 320 * MIB }
 }
 
 fn run_deletion(scenario: Scenario) {
@@ -96,7 +92,7 @@ fn run_deletion(scenario: Scenario) {
         admin.delete_tenant(port, "doomed", "standalone", DeleteMode::Delete).await?;
         // The members reap the rows during these writes, 500 per step. The leader's log stops growing when they are done.
         writers.progress.wait_for(1_000).await?;
-        if is_full_size() {
+        if cases::is_large() {
             wait_for_freed_space(cluster, scenario).await?;
         }
         cluster.ensure_all_running()?;

@@ -52,9 +52,9 @@ fn a_leader_whose_disk_freezes_exits_and_writes_resume() {
     measure(LeaderFailure::DiskFrozen, Duration::from_secs(5));
 }
 
-/// Runs `KVFLEET_GAPS` failovers. `limit` is the benchmark limit for the 99th percentile of their largest gaps.
+/// Runs failovers. `limit` is the benchmark limit for the 99th percentile of their largest gaps.
 fn measure(failure: LeaderFailure, limit: Duration) {
-    let runs = cases::size("KVFLEET_GAPS", cases::count(1, 3), 50);
+    let runs: usize = cases::count(1, 3);
     let seed = rng::seed();
     println!("{failure:?}: KVFLEET_SEED={seed}");
     let disks = if failure == LeaderFailure::DiskFrozen {

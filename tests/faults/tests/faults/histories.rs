@@ -17,7 +17,7 @@ use kvfleet_harness::cases;
 
 #[test]
 fn every_history_under_mixed_faults_is_linearizable() {
-    let count = cases::size("KVFLEET_HISTORIES", cases::count(1, 2), 100);
+    let count = cases::count(1, 2);
     harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
         let mut injected = BTreeMap::new();
         for seed in rng::rounds("history", count) {
@@ -38,7 +38,7 @@ async fn run_history(cluster: &mut FaultCluster, seed: u64, injected: &mut BTree
     };
     let mut load = Load::start(cluster, &workload, &rng.fork(0), &recorder)?;
     load.wait_for(500).await?;
-    let (min_operations, after_recovery) = cases::count((6_000, 450), (20_000, 1_500));
+    let (min_operations, after_recovery) = cases::by_size((6_000, 450), (20_000, 1_500));
     let mut faults = 0;
     while load.completed() < min_operations || faults < 5 {
         let fault = Fault::random(&mut rng);
@@ -59,7 +59,7 @@ async fn run_history(cluster: &mut FaultCluster, seed: u64, injected: &mut BTree
 /// Isolates one member for a long time. The majority must keep serving, and all members must converge after the partition heals.
 #[test]
 fn members_converge_after_a_long_partition() {
-    let duration = Duration::from_secs(cases::size("KVFLEET_PARTITION_SECONDS", 4, 30) as u64);
+    let duration = Duration::from_secs(cases::scaled(4_u64).min(30));
     let seed = rng::seed();
     println!("partitions of {duration:?}: KVFLEET_SEED={seed}");
     harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {

@@ -46,7 +46,7 @@ fn disk_usage(directory: &Path) -> Result<u64> {
 #[test]
 #[ignore = "slow"]
 fn overwriting_one_key_keeps_the_log_bounded() {
-    let overwrites = cases::size("KVFLEET_OVERWRITES", 500, 10_000);
+    let overwrites: usize = cases::scaled(500);
     let limit = MAX_LOG_BYTES.min((overwrites * VALUE_BYTES) as u64 * 3 / 4);
     harness::on_cluster_exclusive(FaultSpec::three(Disks::Shared), async |cluster| {
         let started = Instant::now();
@@ -87,7 +87,8 @@ fn overwriting_one_key_keeps_the_log_bounded() {
 #[test]
 #[ignore = "slow"]
 fn follower_catches_up_after_an_outage_without_a_snapshot() {
-    let seconds = cases::size("KVFLEET_OUTAGE_SECONDS", 10, 60) as u64;
+    // After a longer outage, the leader may have purged the entries.
+    let seconds = cases::scaled(10_u64).min(60);
     harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
         let leader = cluster.leader().await?;
         let follower = (leader + 1) % 3;

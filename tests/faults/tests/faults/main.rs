@@ -1,6 +1,6 @@
 //! Fault tests with real processes: acknowledged writes survive and reads are not stale, despite process, network and disk faults.
 //!
-//! Each test is short by default. `KVFLEET_SIZE=long` raises all sizes, and the variable in a call of `cases::size` overrides one size.
+//! Each test is short by default. `KVFLEET_SCALE=20` multiplies its rounds.
 //! Every run prints its seed. `KVFLEET_SEED` repeats the same faults in the same order, though not the same interleaving. The tests fail
 //! without root, loop devices and network namespaces.
 //!

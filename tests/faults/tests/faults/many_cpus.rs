@@ -93,7 +93,7 @@ async fn run_load(cluster: &mut FaultCluster, cpus: usize, clients: u64) -> Resu
     let bytes = rng.bytes(MAX_VALUE_BYTES);
     let address = cluster.address(0, Port::Redis);
     let token = cluster.group.token(TENANT)?;
-    let seconds = cases::size("KVFLEET_SECONDS", 10, 60) as u64;
+    let seconds = cases::scaled(10_u64).min(60);
     let end = Instant::now() + Duration::from_secs(seconds);
     let load = try_join_all((0..clients).map(|id| run_client(address, &token, id, rng.fork(id), &bytes, end)));
     let peak = Cell::new(0);
@@ -111,13 +111,12 @@ async fn run_load(cluster: &mut FaultCluster, cpus: usize, clients: u64) -> Resu
     Ok(())
 }
 
-/// The kernel kills a member that exceeds its limit. `KVFLEET_CPUS` selects one number of CPUs.
+/// The kernel kills a member that exceeds its limit.
 #[test]
 #[ignore = "slow"]
 fn member_on_a_large_node_stays_within_its_memory_limit() {
-    let counts = cases::variable("KVFLEET_CPUS").map_or(vec![64, 192], |cpus| vec![cpus as usize]);
     for (limit_mib, clients) in [(320, 128), (512, 300), (1_024, 300)] {
-        for cpus in &counts {
+        for cpus in [64, 192] {
             let spec = FaultSpec {
                 members: 1,
                 arguments: vec!["--redis-listen=0.0.0.0:6379".to_owned()],
@@ -125,7 +124,7 @@ fn member_on_a_large_node_stays_within_its_memory_limit() {
                 ..FaultSpec::three(Disks::Shared)
             };
             println!("limit of {limit_mib} MiB");
-            harness::on_cluster_exclusive(spec, async |cluster| run_load(cluster, *cpus, clients).await);
+            harness::on_cluster_exclusive(spec, async |cluster| run_load(cluster, cpus, clients).await);
         }
     }
 }

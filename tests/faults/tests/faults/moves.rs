@@ -38,7 +38,7 @@ const MAX_BLOCKED_ATTEMPTS: usize = 5;
 
 #[test]
 fn moves_with_kills_are_linearizable() {
-    let moves = cases::size("KVFLEET_MOVES", cases::count(3, 6), 200);
+    let moves: usize = cases::count(3, 6);
     harness::run_shared(async {
         // Each history has its own tenant, so that the copies stay small.
         let names: Vec<_> = (0..moves.div_ceil(MOVES_PER_HISTORY))
@@ -142,8 +142,8 @@ impl Run<'_> {
     async fn move_with_kill(&mut self, victim: Victim, step: &str) -> Result<()> {
         let leader = match victim {
             Victim::Mover => None,
-            Victim::SourceLeader => Some(self.shards.leader(self.source)?),
-            Victim::TargetLeader => Some(self.shards.leader(1 - self.source)?),
+            Victim::SourceLeader => Some(self.shards.cluster.shard_leader(self.source)?),
+            Victim::TargetLeader => Some(self.shards.cluster.shard_leader(1 - self.source)?),
         };
         let to = format!("--to={}", 1 - self.source);
         let wait_for_thaw = self.rng.percent(50);

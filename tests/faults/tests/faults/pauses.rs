@@ -44,7 +44,7 @@ async fn put(cluster: &FaultCluster, number: usize, key: &str) -> Result<()> {
 
 /// Freezes all volumes, and checks during the whole pause that every member is ready and serves local reads.
 async fn pause_all(cluster: &mut FaultCluster) -> Result<()> {
-    let pause = Duration::from_secs(cases::size("KVFLEET_PAUSE_SECONDS", 6, 20) as u64);
+    let pause = Duration::from_secs(cases::scaled(6_u64).min(20));
     let leader = cluster.leader().await?;
     let client = cluster.client(leader, TIMEOUT)?;
     std::thread::scope(|scope| {
@@ -157,7 +157,7 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_leader_that_was_stopped_serves_no_stale_read() {
-    let freezes = cases::size("KVFLEET_FREEZES", cases::count(3, 5), 100);
+    let freezes: usize = cases::count(3, 5);
     harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
         let seeds = rng::rounds("history", freezes.div_ceil(FREEZES_PER_HISTORY));
         for (done, seed) in (0..freezes).step_by(FREEZES_PER_HISTORY).zip(seeds) {

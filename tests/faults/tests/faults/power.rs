@@ -18,7 +18,7 @@ const CUTS_PER_AUDIT: usize = 25;
 
 #[test]
 fn a_power_cut_loses_no_acknowledged_write() {
-    let cuts = cases::size("KVFLEET_CUTS", cases::count(3, 6), 200);
+    let cuts = cases::count(3, 6);
     harness::on_cluster(FaultSpec::three(Disks::Volumes), async |cluster| {
         let mut acked = AckedWrites::default();
         let mut slowest = Duration::ZERO;

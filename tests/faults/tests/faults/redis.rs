@@ -34,7 +34,7 @@ fn histories_of_redis_and_rest_clients_are_linearizable() {
         ..FaultSpec::three(Disks::Shared)
     };
     harness::on_cluster(spec, async |cluster| {
-        for seed in rng::rounds("Redis history", cases::size("KVFLEET_HISTORIES", cases::count(1, 2), 100)) {
+        for seed in rng::rounds("Redis history", cases::count(1, 2)) {
             run_history(cluster, seed).await?;
         }
         Ok(())
@@ -65,7 +65,7 @@ async fn run_history(cluster: &mut FaultCluster, seed: u64) -> Result<()> {
             cluster.wait_all_ready().await?;
             let recovered = redis.wait_for_each_member(&mut load).await;
             recovered.with_context(|| format!("after {faults:?}"))?;
-            load.wait_for(cases::count(50, 200)).await?;
+            load.wait_for(cases::by_size(50, 200)).await?;
         }
     }
     redis.wait_for_each_action(&mut load).await?;

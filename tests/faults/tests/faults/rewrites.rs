@@ -124,7 +124,7 @@ async fn delete_as_neighbour(cluster: &FaultCluster, key: &str) -> Result<()> {
 #[test]
 fn rewrite_on_a_full_volume_is_refused_or_applied_and_deletes_continue() {
     let spec = FaultSpec {
-        members: cases::count(1, 3),
+        members: cases::by_size(1, 3),
         volume_bytes: 1 << 30,
         arguments: ["--redis-listen=0.0.0.0:6379", "--memory-limit=2Gi"].map(str::to_owned).into(),
         tenants: "- name: neighbour\n".to_owned(),

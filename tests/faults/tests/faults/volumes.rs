@@ -25,10 +25,6 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Benchmark limit for reclaiming 80% of a deleted tenant's space.
 const RECLAIM_LIMIT: Duration = Duration::from_secs(60);
 
-fn is_full_size() -> bool {
-    cases::size("KVFLEET_VOLUMES", 0, 1) > 0
-}
-
 fn spec(members: usize, volume_mib: usize) -> FaultSpec {
     let tenant = |name| format!("- name: {name}\n  quota: {{storage: 8Gi}}\n  rateLimit: {{requestsPerSecond: 1000000}}\n");
     FaultSpec {
@@ -130,7 +126,7 @@ fn check_capacity(members: usize, volume_mib: usize, expected_mib: usize) {
 #[ignore = "slow"]
 fn volumes_of_256_mib_hold_64_mib_of_values() {
     check_capacity(3, 256, 64);
-    if is_full_size() {
+    if cases::is_large() {
         check_capacity(1, 256, 64);
         check_capacity(1, 1_024, 550);
         check_capacity(3, 1_024, 550);
@@ -140,7 +136,7 @@ fn volumes_of_256_mib_hold_64_mib_of_values() {
 #[test]
 #[ignore = "slow"]
 fn disk_space_of_a_deleted_tenant_is_reclaimed_without_further_writes() {
-    let (members, bytes) = if is_full_size() { (3, 300 * MIB) } else { (1, 48 * MIB) };
+    let (members, bytes) = if cases::is_large() { (3, 300 * MIB) } else { (1, 48 * MIB) };
     harness::on_cluster(spec(members, 8_192), async |cluster| {
         let value = SeededRng::new(rng::seed()).bytes(VALUE_BYTES);
         let count = bytes / VALUE_BYTES;

@@ -55,11 +55,9 @@ async fn copy_delayed(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
     tokio::join!(read, write);
 }
 
-/// `KVFLEET_IDLE_SECONDS` sets the length of the idle period.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn group_is_stable_and_serves_with_200_ms_round_trip() {
-    let default = kvfleet_harness::cases::count(4, 8);
-    let idle = std::env::var("KVFLEET_IDLE_SECONDS").map_or(default, |seconds| seconds.parse().unwrap());
+    let idle = kvfleet_harness::cases::count(4, 8);
     let cluster = TestCluster::blank(3).await;
     let mut members = cluster.addresses();
     for member in &mut members {

@@ -93,7 +93,7 @@ async fn log_stays_small_when_one_key_is_overwritten() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "slow"]
 async fn offline_follower_needs_no_snapshot_after_leader_change() {
-    let writes: u64 = kvfleet_harness::cases::count(2_000, 12_000);
+    let writes: u64 = kvfleet_harness::cases::by_size(2_000, 12_000);
     let (mut cluster, leader, [offline, _]) = TestCluster::with_stable_leader().await;
     set_purge_policy(&cluster, PurgePolicy::FAST);
     cluster.stop(offline).await;

@@ -6,7 +6,7 @@
 //! sockets), threads (run as tasks) and the wall clock are simulated. HTTP, TLS, fjall and the file system are covered by
 //! `make faults` instead.
 //!
-//! `SEED=7 make test-simulation` runs one seed and prints its trace. `SEEDS=2000` runs that many seeds.
+//! `KVFLEET_SEED=7 make test-simulation` runs one seed and prints its trace.
 
 mod client;
 mod cluster;
@@ -19,17 +19,14 @@ mod world;
 
 use std::{collections::BTreeMap, time::Duration};
 
+use kvfleet_harness::cases;
+
 use self::{
     cluster::{FAULTS, FLUSHES, IGNORED, NONE, run},
     history::Totals,
 };
 
-const DEFAULT_SEEDS: u64 = 60;
-
-fn env_number(name: &str) -> Option<u64> {
-    let value = std::env::var(name).ok().filter(|value| !value.is_empty())?;
-    Some(value.parse().unwrap_or_else(|_| panic!("{name}={value} is not a number")))
-}
+const FULL_SEEDS: u64 = 60;
 
 /// Runs a seed in its own process, and returns its output. Tokio numbers tasks per process, and the order in which a killed member's tasks
 /// are dropped depends on those numbers.
@@ -42,7 +39,7 @@ fn run_in_subprocess(seed: u64, lines: usize, environment: &[(&str, &str)]) -> R
             "--nocapture",
             "--test-threads=1",
         ])
-        .env("SEED", seed.to_string())
+        .env("KVFLEET_SEED", seed.to_string())
         .env("TRACE", lines.to_string())
         .envs(environment.iter().copied())
         .output()
@@ -76,7 +73,7 @@ const END: &str = "-- end\n";
 #[test]
 #[ignore = "slow: make test-simulation"]
 fn no_seed_breaks_an_invariant() {
-    if let Some(seed) = env_number("SEED") {
+    if let Some(seed) = cases::seed() {
         exit_after(SEED_TIMEOUT);
         let outcome = run(seed);
         print!("{BEGIN}");
@@ -89,9 +86,8 @@ fn no_seed_breaks_an_invariant() {
         );
         return;
     }
-    let first = env_number("FIRST_SEED").unwrap_or(1);
-    let last = first + env_number("SEEDS").unwrap_or(DEFAULT_SEEDS) - 1;
-    let next = std::sync::atomic::AtomicU64::new(first);
+    let last = cases::count(4, FULL_SEEDS);
+    let next = std::sync::atomic::AtomicU64::new(1);
     let work = || {
         let mut totals = Totals::default();
         let mut failed = BTreeMap::new();
@@ -103,7 +99,7 @@ fn no_seed_breaks_an_invariant() {
             match run_in_subprocess(seed, 40, &[]) {
                 Ok(printed) => totals.add(&Totals::parse(&printed)),
                 Err(printed) => {
-                    println!("SEED={seed} make test-simulation   # fails");
+                    println!("KVFLEET_SEED={seed} make test-simulation   # fails");
                     failed.insert(seed, printed);
                 }
             }
@@ -120,13 +116,13 @@ fn no_seed_breaks_an_invariant() {
             failed.extend(failures);
         }
     });
-    println!("seeds {first} to {last}: {totals}");
+    println!("seeds 1 to {last}: {totals}");
     if let Some((seed, printed)) = failed.first_key_value() {
         println!("{printed}");
         let seeds: Vec<_> = failed.keys().collect();
-        panic!("seeds {seeds:?} break an invariant; replay one: SEED={seed} make test-simulation");
+        panic!("seeds {seeds:?} break an invariant; replay one: KVFLEET_SEED={seed} make test-simulation");
     }
-    totals.assert_plausible(last - first + 1);
+    totals.assert_plausible(last);
 }
 
 #[test]
@@ -157,7 +153,7 @@ fn cluster_without_faults_breaks_no_invariant() {
 #[test]
 #[ignore = "slow: make test-simulation"]
 fn ignored_flushes_are_detected() {
-    let failure = (1..=DEFAULT_SEEDS).find_map(|seed| run_in_subprocess(seed, 0, &[(FLUSHES, IGNORED)]).err());
+    let failure = (1..=FULL_SEEDS).find_map(|seed| run_in_subprocess(seed, 0, &[(FLUSHES, IGNORED)]).err());
     let failure = failure.expect("no seed detected the ignored flushes");
     assert!(failure.contains("breaks an invariant"), "{failure}");
 }

@@ -114,7 +114,7 @@ async fn purge_and_restart_lose_no_data() {
 async fn all_members_have_identical_state() {
     let cluster = TestCluster::stable(3).await;
     let write = |group: Group, idx| async move {
-        for n in 0..kvfleet_harness::cases::count(60, 300) {
+        for n in 0..kvfleet_harness::cases::by_size(60, 300) {
             let key = format!("k{}", (n * 7919 + idx) % 97);
             let _ = group.propose(put(&key, &format!("{idx}/{n}")), deadline()).await.unwrap();
         }

@@ -400,7 +400,7 @@ fn command(rng: &mut Rng, revision: u64, view: &View) -> Command {
 
 #[test]
 fn random_commands_match_the_model() {
-    let fixed_seed = std::env::var("KVFLEET_SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
+    let fixed_seed = kvfleet_harness::cases::seed();
     let seeds = fixed_seed.map_or(1..=6, |seed| seed..=seed);
     for seed in seeds {
         println!("KVFLEET_SEED={seed}");

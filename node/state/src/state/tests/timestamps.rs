@@ -158,7 +158,7 @@ fn timestamp_outlives_expiry_eviction_and_range_delete() {
 /// Puts and deletes of one key yield the same record in any order, with or without sweeps in between.
 #[test]
 fn result_is_independent_of_arrival_order() {
-    let seed = std::env::var("KVFLEET_SEED").map_or(7, |seed| seed.parse().unwrap());
+    let seed = kvfleet_harness::cases::seed().unwrap_or(7);
     println!("KVFLEET_SEED={seed}");
     let mut rng = Rng::with_seed(seed);
     let mut shard = TestShard::with_tenant(TenantLimits::default());

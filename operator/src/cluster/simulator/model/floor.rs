@@ -265,8 +265,7 @@ fn new_group_is_not_formed_with_an_old_image() {
 /// Injects random faults and edits, including newer images and hibernation. [`Simulator::check_no_mixed_images`] checks every reconcile.
 #[test]
 fn images_never_mix_under_random_faults() {
-    let default = kvfleet_harness::cases::count(10, 60);
-    for seed in 0..std::env::var("SEEDS").map_or(default, |seeds| seeds.parse().unwrap()) {
+    for seed in 0..kvfleet_harness::cases::count(10, 60) {
         println!("seed {seed}");
         let mut rng = Rng::with_seed(seed);
         let mut sim = Simulator::below_floor([1, 3, 3, 5][rng.usize(..4)], [0, 9][rng.usize(..2)]);

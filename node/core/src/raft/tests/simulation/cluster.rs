@@ -47,7 +47,7 @@ impl SeedReport {
         self.totals.print();
         if let Some(violation) = &self.violation {
             println!("seed {} breaks an invariant: {violation}", self.seed);
-            println!("replay it: SEED={} make test-simulation", self.seed);
+            println!("replay it: KVFLEET_SEED={} make test-simulation", self.seed);
         }
     }
 }

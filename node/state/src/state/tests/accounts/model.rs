@@ -172,7 +172,7 @@ fn run_model(rng: &mut Rng) {
 
 #[test]
 fn credentials_and_audit_trail_match_the_model() {
-    let fixed_seed = std::env::var("KVFLEET_SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
+    let fixed_seed = kvfleet_harness::cases::seed();
     for seed in fixed_seed.map_or(1..=kvfleet_harness::cases::count(1, 4), |seed| seed..=seed) {
         println!("KVFLEET_SEED={seed}");
         run_model(&mut Rng::with_seed(seed));

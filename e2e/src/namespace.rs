@@ -113,10 +113,8 @@ impl Namespace {
         wait::until_true(&description, TIMEOUT, || self.condition(object, condition, status))
     }
 
-    /// Waits for the status fields that change one reconcile after Ready: the tenant count, and the feature level, which a new group
-    /// raises.
+    /// Waits for the tenant count in status, which changes one reconcile after a Tenant is Ready.
     pub fn await_settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
-        self.await_highest_level(cluster)?;
         self.await_field(&format!("kvcluster/{cluster}"), ".status.tenants", &tenants.to_string())
     }
 

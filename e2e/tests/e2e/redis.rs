@@ -34,7 +34,7 @@ fn redis_url_runs_a_script_on_both_shards() -> Result<()> {
             ("s1", address("cache-s1-0")?),
         ] {
             let script = "redis.call('HSET', KEYS[1], ARGV[1], ARGV[2]) return 7";
-            // A new Service takes seconds to reach kube-proxy, and a new shard to reach its feature level.
+            // A new Service takes seconds to reach kube-proxy.
             wait::until_true(&format!("{name} runs a script at {host}"), TIMEOUT, || {
                 let reply = probe.redis(&url.replace(&service, &host), &["EVAL", script, "1", "seen", field, name])?;
                 ensure!(reply == ":7", "{reply}");

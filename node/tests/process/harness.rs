@@ -7,8 +7,8 @@ use std::{
 };
 
 pub use kvfleet_harness::cluster::Port;
-use kvfleet_harness::cluster::{self, Binary, ClusterBuilder, MemberMetrics};
-use serde_json::Value;
+use kvfleet_harness::cluster::{self, Binary, ClusterBuilder};
+use serde_json::{Value, json};
 
 use crate::{
     http::{LONG_DEADLINE, Response, Tenant, admin_request, get, retry, tls},
@@ -176,11 +176,7 @@ impl Cluster {
 
     /// Returns the index of the leader with the highest term.
     pub fn leader(&self) -> usize {
-        let term_as_leader = |index| {
-            let metrics = MemberMetrics::scrape(self.address(index, Port::Metrics)).ok()?;
-            metrics.is_leader.then_some((metrics.term, index))
-        };
-        eventually("a leader", || (0..self.size()).filter_map(term_as_leader).max()).1
+        self.shard_leader(0).unwrap()
     }
 
     /// Writes `count` new keys, each through one of the members in `via`.
@@ -194,9 +190,16 @@ impl Cluster {
     /// Asserts that every written key is readable through this member.
     #[track_caller]
     pub fn assert_written(&self, index: usize) {
-        for key in (0..self.written).map(|key| format!("k{key}")) {
-            assert_eq!(self.value(index, &key), key, "through member {index}");
-        }
+        let keys: Vec<String> = (0..self.written).map(|key| format!("k{key}")).collect();
+        let address = self.address(index, Port::Data);
+        let headers = [("content-type", "application/json"), ("kv-timeout", LONG_DEADLINE)];
+        let body = json!({ "keys": keys }).to_string();
+        let response = retry(|| self.acme.request(address, "POST", "batch/get", &headers, body.as_bytes()));
+        assert_eq!(response.status, 200, "through member {index}: {}", response.text());
+
+        let page = response.json();
+        let values: Vec<Value> = page["items"].as_array().unwrap().iter().map(|item| item["value"].clone()).collect();
+        assert_eq!(values, keys, "through member {index}");
     }
 
     /// Tries the members in `via` in order until one acknowledges the write. The value equals the key.

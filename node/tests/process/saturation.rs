@@ -94,6 +94,7 @@ const THREADS: u64 = 6;
 /// Time spent at one request rate before switching to the other.
 const PHASE_DURATION: Duration = Duration::from_secs(2);
 const ROUNDS: usize = 4;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Records the latency of the other tenant's requests through all members, until `until`.
 fn measure_latency(cluster: &Cluster, until: Instant, latencies: &mut Vec<Duration>) {
@@ -105,6 +106,7 @@ fn measure_latency(cluster: &Cluster, until: Instant, latencies: &mut Vec<Durati
             assert!(response.status < 300, "{response:?}");
             latencies.push(started.elapsed());
         }
+        sleep(SAMPLE_INTERVAL);
     }
 }
 

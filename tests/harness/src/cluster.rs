@@ -9,7 +9,7 @@ use kvfleet_client::{data::Client, without_trust};
 use tempfile::TempDir;
 
 pub use self::member::{Binary, Listen, Member, MemberMetrics, Port};
-use crate::group::GroupConfig;
+use crate::{group::GroupConfig, wait};
 
 /// Rate limit in the `--tenants` file for tenants that are written to at full speed.
 pub const HIGH_RATE_LIMIT: &str = "rateLimit: {requestsPerSecond: 1000000}";
@@ -149,6 +149,19 @@ impl Cluster {
         let http = client_builder()?.timeout(timeout).pool_max_idle_per_host(1).build()?;
         let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.address(index, Port::Data));
         Ok(Client::with_http(&endpoint, token, http)?)
+    }
+
+    /// Blocks until a shard has a leader, and returns the index of the one with the highest term.
+    pub fn shard_leader(&self, shard: u32) -> Result<usize> {
+        let found = wait::blocking(wait::TIMEOUT, || {
+            let members = self.members.iter().enumerate().filter(|(_, member)| member.shard == shard);
+            let leaders = members.filter_map(|(index, member)| {
+                let metrics = MemberMetrics::scrape(member.address(Port::Metrics)).ok()?;
+                metrics.is_leader.then_some((metrics.term, index))
+            });
+            leaders.max()
+        });
+        Ok(found.with_context(|| format!("shard {shard} has no leader"))?.1)
     }
 
     /// Returns a path in the cluster's directory.

@@ -8,15 +8,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_api::moves::MoveRequest;
-pub use kvfleet_api::moves::MoveStep;
 use kvfleet_client::admin::AdminClient;
 
 use crate::{
-    cluster::{Cluster, ClusterBuilder, Listen, MemberMetrics, Port},
+    cluster::{Cluster, ClusterBuilder, Listen, Port},
     mover::Mover,
     ports,
-    wait::{self, TIMEOUT},
 };
 
 pub struct Shards {
@@ -66,19 +63,6 @@ impl Shards {
         })
     }
 
-    /// Blocks until a shard has a leader, and returns its index in the cluster.
-    pub fn leader(&self, shard: u32) -> Result<usize> {
-        let found = wait::blocking(TIMEOUT, || {
-            let members = self.cluster.members.iter().enumerate().filter(|(_, member)| member.shard == shard);
-            let leaders = members.filter_map(|(index, member)| {
-                let metrics = MemberMetrics::scrape(member.address(Port::Metrics)).ok()?;
-                metrics.is_leader.then_some((metrics.term, index))
-            });
-            leaders.max()
-        });
-        Ok(found.with_context(|| format!("shard {shard} has no leader"))?.1)
-    }
-
     /// Returns an address of the first member of a shard.
     pub fn address(&self, shard: u32, port: Port) -> Result<SocketAddr> {
         let member = self.cluster.members.iter().find(|member| member.shard == shard);
@@ -93,15 +77,6 @@ impl Shards {
         let members = self.cluster.members.iter();
         command.args(members.map(|member| format!("--member={}", member.address(Port::Admin))));
         Mover::start(command, &self.cluster.path("mover.log"))
-    }
-
-    /// Sends a step of a move as the operator, and retries until it succeeds.
-    pub async fn step(&self, shard: u32, id: &str, tenant: &str, step: MoveStep) -> Result<()> {
-        let id = id.to_owned();
-        let tenant = tenant.to_owned();
-        let request = MoveRequest { id, tenant, step };
-        let address = self.address(shard, Port::Admin)?;
-        wait::until(TIMEOUT, async || Ok(self.admin.move_step(address, &request).await.map(drop)?)).await
     }
 }
 

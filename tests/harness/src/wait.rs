@@ -11,13 +11,18 @@ use anyhow::{Context, Result, ensure};
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Grows with the time waited, because each poll takes CPU time from the processes under test.
+fn poll_delay(started: Instant) -> Duration {
+    (started.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(50))
+}
+
 /// Calls `poll` until it succeeds. Returns its last error after `timeout`.
 pub async fn until<T>(timeout: Duration, mut poll: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let started = Instant::now();
     loop {
         match poll().await {
             Err(error) if started.elapsed() > timeout => return Err(error.context(format!("timed out after {timeout:?}"))),
-            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+            Err(_) => tokio::time::sleep(poll_delay(started)).await,
             result => return result,
         }
     }
@@ -31,7 +36,7 @@ pub fn blocking<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Re
             return Ok(value);
         }
         ensure!(started.elapsed() < timeout, "timed out after {timeout:?}");
-        std::thread::sleep(POLL_INTERVAL / 2);
+        std::thread::sleep(poll_delay(started));
     }
 }
 

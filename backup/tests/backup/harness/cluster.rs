@@ -10,7 +10,6 @@ use std::{
 use anyhow::{Context, ensure};
 use kvfleet_api::{
     access::{Grant, Holder, Permissions, TenantAccess},
-    admin::LEVEL_FLOOR,
     tenant::{DeleteMode, TenantConfig, TenantLimits, TenantReport, TenantRequest},
     token::Claims,
 };
@@ -81,7 +80,7 @@ impl Cluster {
         for member in self.members.iter().filter(|member| member.process.is_some()) {
             eventually(async || {
                 let report = self.admin.members(member.address(Port::Admin)).await?;
-                ensure!(report.ready && report.level >= Some(LEVEL_FLOOR), "not ready: {report:?}");
+                ensure!(report.ready, "not ready: {report:?}");
                 Ok(())
             })
             .await;

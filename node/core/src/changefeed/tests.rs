@@ -141,7 +141,7 @@ impl Fixture {
                 "timed out waiting until history is {what}: {:?}",
                 self.feeds.stats()
             );
-            std::thread::yield_now();
+            std::thread::sleep(Duration::from_millis(1));
         }
     }
 

@@ -116,8 +116,14 @@ mod tests {
 
     #[test]
     fn expansion_of_aliases_is_bounded() {
-        let text = format!("- &a [{}]\n{}", "0,".repeat(2_000), "- *a\n".repeat(2_000));
-        let message = parse::<Vec<Vec<u8>>>(&text).map(drop).unwrap_err();
+        // About 1 KB expands to two million events.
+        let text = format!(
+            "- [&a [{}]]\n- &b [{}]\n{}",
+            "0,".repeat(100),
+            "*a,".repeat(200),
+            "- *b\n".repeat(100)
+        );
+        let message = parse::<Vec<Vec<Vec<u8>>>>(&text).map(drop).unwrap_err();
         assert!(message.contains("too large or too complex"), "{message}");
     }
 }

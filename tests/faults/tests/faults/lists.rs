@@ -11,7 +11,7 @@ use kvfleet_faults::{
     nemesis::Fault,
     rng::{self, SeededRng},
 };
-use kvfleet_harness::wait::{self, Progress};
+use kvfleet_harness::wait::Progress;
 
 const PUSHERS: usize = 8;
 const POPPERS: usize = 8;
@@ -31,9 +31,6 @@ fn pushed_elements_are_popped_once_and_in_order() {
     println!("lists: KVFLEET_SEED={seed}");
     harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
         let mut rng = SeededRng::new(seed);
-        let client = cluster.client(0, TIMEOUT)?;
-        // A new group supports lists only after it has raised its feature level.
-        wait::until(wait::TIMEOUT, async || Ok(client.push(QUEUE, &[]).await?)).await?;
         let progress = Arc::new(Progress::default());
         let mut pushers = Vec::new();
         let mut poppers = Vec::new();

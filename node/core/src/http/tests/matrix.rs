@@ -293,8 +293,8 @@ async fn check(tenant: &TestTenant, caller: &Caller, case: &Case) -> bool {
         assert!(matches!(response.status.as_u16(), 401 | 403), "allowed: {context}");
         assert_eq!(tenant.revision(), revision, "changed something: {context}");
     }
+    let output = format!("{body} {:?}", response.headers);
     for ((key, before), after) in KEYS.into_iter().zip(records).zip(revisions(tenant)) {
-        let output = format!("{body} {:?}", response.headers);
         assert!(
             caller.may(Scope::Read, key) || !output.contains(&marker(key)),
             "revealed {key}: {context}"

@@ -100,11 +100,7 @@ fn idle_log_flushes_mark_and_commit_index_only_once() {
     let wal = open_with(&disk, options);
     append(&wal, vec![entry(1, 0, b"x")]);
     wal.save_committed(Some(id(1, 0)));
-    let deadline = std::time::Instant::now() + Duration::from_secs(20);
-    while wal.metrics().groups < 2 {
-        assert!(std::time::Instant::now() < deadline, "timed out: the commit index is never written");
-        std::thread::yield_now();
-    }
+    crate::fixtures::wait_until("the commit index is written", || wal.metrics().groups >= 2);
     assert_eq!(open(&disk.copy()).committed(), Some(id(1, 0)));
     let fsyncs = wal.metrics().fsyncs;
     // The absence of flushes cannot be awaited, so sleep for twenty idle intervals.

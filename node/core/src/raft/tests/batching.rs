@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     fixtures::new_put,
-    raft::pipeline_depth::MAX_SMALL_IN_FLIGHT,
+    raft::{MemberChange, pipeline_depth::MAX_SMALL_IN_FLIGHT},
     state::{Command, Condition, OpResponse, Operation, PutResult, Response, TenantId, Ttl},
 };
 
@@ -16,21 +16,16 @@ use crate::{
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn max_batch_limits_entries_per_message() {
     const ENTRIES: u64 = 300;
-    let (mut cluster, leader, [other, lagging]) = TestCluster::with_leader().await;
+    let mut cluster = TestCluster::formed(1).await;
+    cluster.put_many(ENTRIES as usize).await;
     let mut groups = Vec::new();
     for max_batch in [1, 4_096] {
-        for idx in [leader, other] {
-            cluster.stop(idx).await;
-            cluster.members[idx].max_batch = max_batch;
-            cluster.start_ready(idx).await;
-        }
-        cluster.stop(lagging).await;
-        let via = cluster.leader().await;
-        for number in 0..ENTRIES {
-            cluster.put(via, &format!("{max_batch}/{number}"), "v").await;
-        }
-        let last = cluster.group(via).status().last_log_index;
-        cluster.start_ready(lagging).await;
+        cluster.stop(0).await;
+        cluster.members[0].max_batch = max_batch;
+        cluster.start_ready(0).await;
+        let last = cluster.group(0).status().last_log_index;
+        let lagging = cluster.add_blank().await;
+        cluster.change(0, MemberChange::AddLearner(cluster.learner(lagging))).await;
         cluster
             .wait_for(lagging, "caught up", |group| group.status().last_log_index >= last)
             .await;

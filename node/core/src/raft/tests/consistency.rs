@@ -47,7 +47,7 @@ async fn isolated_member_reports_staleness_and_fails_fresh_reads() {
         if since > Duration::from_secs(1) {
             break;
         }
-        tokio::task::yield_now().await;
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     assert!(group.read_barrier(short_deadline()).await.is_err());
     assert!(group.read_barrier_for(None, Barrier::Lease, short_deadline()).await.is_err());
@@ -86,6 +86,8 @@ async fn local_read_includes_all_writes_older_than_its_age() {
     readers.wait_for_more(51).await;
     let writes = writer.finish().await.into_iter().flatten();
     let acknowledged: Vec<_> = writes.filter_map(|write| Some((write.finished, write.revision()?))).collect();
+    // The one writer is sequential, so both the times and the revisions ascend.
+    let last_before = |limit: Instant| acknowledged[..acknowledged.partition_point(|(time, _)| *time < limit)].last();
 
     let mut behind = 0;
     for (idx, reads) in readers.finish().await.into_iter().enumerate() {
@@ -96,13 +98,12 @@ async fn local_read_includes_all_writes_older_than_its_age() {
             last = revision;
             let age = age.unwrap();
             reads_with_age += 1;
-            let cutoff = started - age;
-            let required = acknowledged.iter().take_while(|(time, _)| *time < cutoff).last();
+            let required = last_before(started - age);
             assert!(
                 required.is_none_or(|(_, required)| *required <= revision),
                 "member {idx} reported {age:?} at revision {revision}, but {required:?} was acknowledged earlier"
             );
-            behind += usize::from(acknowledged.iter().any(|(time, newer)| *time < started && *newer > revision));
+            behind += usize::from(last_before(started).is_some_and(|(_, newest)| *newest > revision));
         }
         assert!(reads_with_age > 50, "member {idx} reported its age only {reads_with_age} times");
     }

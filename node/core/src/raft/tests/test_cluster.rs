@@ -423,7 +423,7 @@ pub(super) fn open_store(path: &std::path::Path) -> FjallStore {
     let limit = std::time::Instant::now() + TIMEOUT;
     loop {
         match FjallStoreManager::open(path) {
-            Err(error) if error.is_locked() && std::time::Instant::now() < limit => std::thread::yield_now(),
+            Err(error) if error.is_locked() && std::time::Instant::now() < limit => std::thread::sleep(Duration::from_millis(1)),
             opened => return opened.unwrap(),
         }
     }

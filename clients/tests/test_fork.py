@@ -100,12 +100,9 @@ def test_child_requests_the_rest_of_an_export_itself(other, proxy, proxied):
 
 def test_child_neither_holds_nor_releases_the_lock_of_its_parent(other, proxied):
     def leave_block(lock):
-        seen = (lock.held, lock.lost.is_set())
-        try:
+        with pytest.raises(LockLost) as raised:
             lock.__exit__(None, None, None)
-        except LockLost as error:
-            return *seen, str(error)
-        return seen
+        return lock.held, lock.lost.is_set(), str(raised.value)
 
     with proxied.lock("leader", ttl=LONG) as lock:
         assert in_child(leave_block, lock) == (False, True, "lost the lock 'leader': it belongs to the parent process")

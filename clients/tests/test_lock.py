@@ -23,7 +23,6 @@ def writes(proxy):
 
 def await_loss(lock):
     in_thread(lock.lost.wait).result(TIMEOUT)
-    assert not lock.held
 
 
 @pytest.fixture
@@ -106,6 +105,7 @@ def test_holder_learns_of_a_lost_record_and_leaves_its_successor(other, proxy, p
         else:
             other.delete("leader")
         await_loss(lock)
+    assert not lock.held
     assert getattr(other.get("leader"), "value", None) == successor
 
 
@@ -118,10 +118,17 @@ def test_block_raises_for_a_loss_that_only_the_release_notices(other, proxy, pro
             assert lock.held
 
 
+def test_block_that_has_seen_the_loss_ends_normally(other, proxied):
+    with proxied.lock("leader", ttl=LONG) as lock:
+        other.delete("leader")
+        wait_for("the loss", lambda: not lock.held)
+
+
 def test_loss_does_not_hide_the_exception_of_the_block(other, proxied):
     with pytest.raises(KeyError, match="lost the lock 'leader'"), proxied.lock("leader", ttl=LONG) as lock:
         other.delete("leader")
         await_loss(lock)
+        assert not lock.held
         raise KeyError("of the block")
 
 
@@ -155,9 +162,10 @@ def test_holder_is_told_while_the_server_hangs_and_never_holds_again(other, prox
     monkeypatch.setattr(protocol, "_RENEW_AFTER", 1 / LONG)
     monkeypatch.setattr(protocol, "_LOST_AFTER", 2 / LONG)
     resumed = threading.Event()
-    with pytest.raises(LockLost, match="in time"), proxied.lock("leader", ttl=LONG) as lock:
+    with proxied.lock("leader", ttl=LONG) as lock:
         proxy.rule = lambda request, forward: forward() if resumed.wait(TIMEOUT) else None
         await_loss(lock)
+        assert not lock.held
         resumed.set()
         time.sleep(0.2)
         assert other.get("leader") and not lock.held
@@ -211,7 +219,7 @@ def test_close_ends_a_held_lock_and_leaves_its_record(other, proxied):
     with pytest.raises(LockLost, match="closed"), proxied.lock("leader", ttl=LONG) as lock:
         proxied.close()
         await_loss(lock)
-    assert other.get("leader")
+    assert other.get("leader") and not lock.held
 
 
 def test_acquisition_reports_a_server_that_stays_unreachable(proxy, proxied):

@@ -147,7 +147,8 @@ class Client(BaseClient[httpx.Client]):
         `holder` is the name that others see in the record, by default the host name. If the holder dies, the lock is free within `ttl`
         seconds. If requests fail for `give_up_after` seconds, the acquisition raises the last error. None means no limit.
 
-        If the lock is lost during a ``with`` block, the end of the block raises `LockLost`, unless the block raises an exception itself.
+        If the lock is lost during a ``with`` block, the end of the block raises `LockLost`.
+        It does not if `held` has reported the loss, or if the block raises an exception itself.
         """
         return Lock(self._connection, key, holder=holder, ttl=ttl, give_up_after=give_up_after)
 

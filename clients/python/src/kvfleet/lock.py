@@ -105,6 +105,8 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
         self._removal: Task[None] | None = None
         #: The reason for a loss. A release is no loss.
         self._loss: str | None = None
+        #: Whether `held` has told the caller that the lock has ended.
+        self._is_end_reported = False
         self._lost: PerProcess[Event] = PerProcess(self._event_type(), self._event_type)
         #: The process that acquires the lock.
         self._pid: int | None = None
@@ -116,6 +118,12 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
     @property
     def held(self) -> bool:
         """Whether this object holds the lock. It compares the clock itself, so it is also right immediately after a pause."""
+        is_held = self._is_held()
+        if not is_held and self._fencing_number is not None:
+            self._is_end_reported = True
+        return is_held
+
+    def _is_held(self) -> bool:
         if self._fencing_number is None or self._is_inherited:
             return False
         self._check_for_loss()
@@ -254,7 +262,7 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
                     reason = _RECORD_GONE
                     return
                 # A late response must not revive the lock.
-                if not self.held:
+                if not self._is_held():
                     return
                 sent_at = renewed_at
                 self._valid_until = sent_at + self._ttl * _LOST_AFTER
@@ -270,7 +278,7 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
         candidate = self._candidate
         timeout = self._ttl * _RENEWAL_TIMEOUT
         backoff = Backoff()
-        while self.held and candidate.revision is not None:
+        while self._is_held() and candidate.revision is not None:
             sent_at = time.monotonic()
             try:
                 try:
@@ -320,16 +328,17 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
     # Release
 
     async def _leave_block(self, error: BaseException | None) -> None:
-        """Releases the lock at the end of a ``with`` block, and reports a loss. `error` is the exception of the block."""
+        """Releases the lock at the end of a ``with`` block, and reports a loss that the block has not seen. `error` is the exception of the block."""
         await self._release()
         reason = self._loss or (_RECORD_GONE if self._candidate.was_gone else None)
         if reason is None:
             return
 
         message = f"lost the lock {self._key!r}: {reason}"
-        if error is None:
+        if error is not None:
+            error.add_note(message)
+        elif not self._is_end_reported:
             raise LockLost(message)
-        error.add_note(message)
 
     async def _release(self) -> None:
         if self._is_inherited:

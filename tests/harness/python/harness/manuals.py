@@ -28,12 +28,6 @@ UPGRADE_STEPS: list[UpgradeStep] = [
         new="--skip-invalid -o json || [ $? = 8 ]\n",
         reason="The exit code is 8 if `import --skip-invalid` refuses a record",
     ),
-    UpgradeStep(
-        file="docs/guides/recipes.md",
-        old='        with client.lock("locks/report"',
-        new='        import contextlib, kvfleet\n        with contextlib.suppress(kvfleet.LockLost), client.lock("locks/report"',
-        reason="a `with client.lock()` block raises `LockLost` at its end if the lock was lost",
-    ),
 ]
 
 

@@ -11,5 +11,4 @@ fail() {
 }
 fail_download() { fail "the download of $1 did not finish: check the network and the free disk space, then run the same command again${2:+, or $2}"; }
 
-[[ ${KVFLEET_TEST_TIMEOUT:-} != *[!0-9]* ]] || fail "KVFLEET_TEST_TIMEOUT is \"$KVFLEET_TEST_TIMEOUT\": use whole seconds, or 0 for no timeout"
-[[ ${KVFLEET_SIZE:-full} =~ ^(quick|full|long)$ ]] || fail "KVFLEET_SIZE is \"$KVFLEET_SIZE\": use quick, full or long"
+[[ ${KVFLEET_SIZE:-quick} =~ ^(quick|full)$ ]] || fail "KVFLEET_SIZE is \"$KVFLEET_SIZE\": use quick or full"

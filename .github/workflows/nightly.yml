@@ -40,8 +40,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-all, test-mutations, test-simulation SEEDS=2000 CARGO_PROFILE_DEV_OPT_LEVEL=1, test-nodes, test-upgrade-cluster, test-lost-cluster,
-          bench NAME=limits, bench NAME=limits-cluster, lint-openapi]
+        target:
+          - test-all
+          - test-mutations
+          - test-disasters
+          - test-compat RELEASES=all
+          - test-simulation SIZE=full KVFLEET_SCALE=33 CARGO_PROFILE_DEV_OPT_LEVEL=1
+          - test-rust faults upgrade test-api SIZE=full OPTIMIZE=yes KVFLEET_ENFORCE_LIMITS=1
+          - test-python ARGS=tests/rest/test_hostile.py SIZE=full KVFLEET_ENFORCE_LIMITS=1
+          - e2e SUITES='e2e operator_handover' SIZE=full OPTIMIZE=yes KVFLEET_ENFORCE_LIMITS=1
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:

@@ -146,7 +146,7 @@ def test_missing_programs_are_named_with_the_remedy_for_macos(mac):
     assert not re.search("apt-get|flock|root", errors)
 
 
-@pytest.mark.parametrize("targets", ["test", "verify", "demo smoke", "bench NAME=limits"])
+@pytest.mark.parametrize("targets", ["test", "verify", "demo smoke", "bench"])
 def test_other_targets_stop_at_once_and_name_those_that_work(mac, targets):
     assert "These targets work on macOS: demo demo-local " in mac.make(*targets.split(), status=2).stderr
     assert mac.calls() == []

@@ -30,15 +30,12 @@ def sizes(tmp_path):
         ("test SIZE=full", {}, "full"),
         ("test", {"SIZE": "full"}, "full"),
         ("test", {"SIZE": "/usr/bin/x86_64-linux-gnu-size"}, "quick"),
-        ("test", {"KVFLEET_SIZE": "long"}, "long"),
-        ("test SIZE=quick", {"KVFLEET_SIZE": "long"}, "quick"),
+        ("test", {"KVFLEET_SIZE": "full"}, "full"),
+        ("test SIZE=quick", {"KVFLEET_SIZE": "full"}, "quick"),
         ("t", {}, "full"),
         ("t SIZE=quick", {}, "quick"),
         ("test-mutations", {}, "full"),
-        ("bench NAME=limits", {}, "full"),
-        ("test-all", {}, "full"),
-        ("test-all SIZE=quick", {}, "full"),
-        ("faults SIZE=long", {}, "long"),
+        ("bench", {}, "full"),
     ],
 )
 def test_commands_get_the_requested_size(sizes, command, variables, size):
@@ -49,11 +46,11 @@ def test_commands_get_the_requested_size(sizes, command, variables, size):
 def test_unknown_size_is_refused(setting):
     for result in make("help", setting), make("help", **dict([setting.split("=")])):
         assert result.returncode == 2
-        assert "use SIZE=quick, SIZE=full or SIZE=long" in result.stderr
+        assert "use SIZE=quick or SIZE=full" in result.stderr
 
 
-@pytest.mark.parametrize("target", ["faults", "upgrade"])
-def test_only_a_long_run_has_release_builds_and_wall_clock_limits(target):
-    full, long = (make("--dry-run", target, f"SIZE={size}").stdout for size in ("full", "long"))
-    for setting in ["/release/kvnode", "KVFLEET_ENFORCE_LIMITS=1"]:
-        assert setting in long and setting not in full
+@pytest.mark.parametrize("target", ["test-rust", "test-python", "test-fleet", "test-api", "faults", "upgrade", "test-interop"])
+def test_only_a_quick_run_leaves_out_the_slow_tests(target):
+    quick, full = (make("--dry-run", target, f"SIZE={size}").stdout for size in ("quick", "full"))
+    assert "--include-ignored" not in quick and "--profile full" not in quick and "not slow" not in full
+    assert "not slow" in quick or "--include-ignored" in full or "--run-ignored all" in full

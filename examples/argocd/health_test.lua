@@ -1,4 +1,4 @@
--- Run by `make verify`, from the root of the checkout, with the interpreter that Argo CD uses. `make test-argocd` runs Argo CD itself.
+-- Run by `make verify`, from the root of the checkout, with the interpreter that Argo CD uses. tests/argocd runs Argo CD itself.
 local script = assert(loadfile("examples/argocd/health.lua"))
 local MINUTE, DAY = 60, 86400
 

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 		err = decodeExactly(text, &setup)
 	}
 	if err != nil {
-		fmt.Println("these tests need members, so run them with `make test-go`:", err)
+		fmt.Println("these tests need members, so run them with `make test-clients`:", err)
 		os.Exit(1)
 	}
 	os.Exit(m.Run())

@@ -5,9 +5,11 @@ mod config;
 mod consistency;
 mod weight;
 
+pub use kvfleet_policy::{self as policy, Access, Eviction, RateLimit, TenantLimits, Used, bounds};
+
 pub use self::{
     admin::{TenantReport, TenantRequest},
-    config::{Access, DeleteMode, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantState, Used, bounds},
+    config::{DeleteMode, TenantConfig, TenantOptions, TenantState},
     consistency::DefaultConsistency,
     weight::Weight,
 };

@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use kvfleet_api::{
     access::{Grant, Holder},
     backup::TenantSettings,
-    tenant::{TenantOptions, TenantState},
+    tenant::{
+        TenantOptions, TenantState,
+        policy::{LIMITS, Unit},
+    },
 };
-use kvfleet_units::{duration, quantity};
 use serde_json::{Value, json};
 
 use crate::{
@@ -123,38 +125,41 @@ fn tenant(name: &str, settings: &TenantSettings, options: TenantOptions, cluster
     let grants = settings.access.grants.iter();
     let grants: Vec<Value> = grants.filter_map(|declared| grant(declared, object_name, &mut secrets)).collect();
 
+    let mut spec = json!({
+        "clusterRef": {"name": cluster.name, "namespace": cluster.namespace},
+        "tenantName": (object_name != name).then_some(name),
+        "weight": settings.weight,
+        "access": limits.access,
+        "eviction": limits.eviction,
+        "consistency": (!options.consistency.is_default()).then_some(options.consistency),
+        "credentials": {"token": (!settings.access.own_token).then_some(false)},
+        "grants": grants,
+    });
+    let fields = spec.as_object_mut().expect("an object");
+    for limit in LIMITS {
+        let is_raised = options.raised_value_size && limit.path == "limits.maxValueSize";
+        let Some(value) = (limit.get)(limits).filter(|_| !is_raised) else {
+            continue;
+        };
+        // A backup may have a quota above the maximum, which the API server would refuse.
+        let value = value.min(*limit.range.end());
+        let value = if limit.unit == Unit::Count {
+            json!(value)
+        } else {
+            json!(limit.unit.format(value))
+        };
+
+        let (section, name) = limit.split_path();
+        let section = fields.entry(section).or_insert_with(|| json!({}));
+        section.as_object_mut().expect("an object").insert(name.to_owned(), value);
+    }
+
     let mut object = json!({
         "apiVersion": "kvfleet.dev/v1alpha1",
         "kind": "Tenant",
         "metadata": {"name": object_name, "namespace": namespace},
-        "spec": {
-            "clusterRef": {"name": cluster.name, "namespace": cluster.namespace},
-            "tenantName": (object_name != name).then_some(name),
-            "quota": {"storage": quantity::format(limits.quota_storage), "keys": limits.quota_keys},
-            "limits": {
-                "maxKeyLength": limits.max_key_length,
-                "maxValueSize": (!options.raised_value_size).then(|| quantity::format(limits.max_value_size)),
-                "maxMetadataSize": quantity::format(limits.max_metadata_size),
-                "maxListLength": limits.max_list_length,
-                "maxFeeds": limits.max_feeds,
-                "maxBatchSize": quantity::format(limits.max_batch_size),
-                "maxBatchOperations": limits.max_batch_operations,
-            },
-            "ttl": {"default": limits.ttl_default_ms.map(duration::format), "max": limits.ttl_max_ms.map(duration::format)},
-            "rateLimit": {
-                "requestsPerSecond": limits.rate_limit.requests_per_second,
-                "burst": limits.rate_limit.burst,
-                "bytesPerSecond": limits.rate_limit.bytes_per_second.map(quantity::format),
-            },
-            "weight": settings.weight,
-            "access": limits.access,
-            "eviction": limits.eviction,
-            "consistency": (!options.consistency.is_default()).then_some(options.consistency),
-            "credentials": {"token": (!settings.access.own_token).then_some(false)},
-            "grants": grants,
-        },
+        "spec": spec,
     });
-
     remove_empty(&mut object);
     object
 }
@@ -216,6 +221,7 @@ mod tests {
         let mut limits = TenantLimits {
             ttl_max_ms: Some(90_000),
             max_value_size: 1_000,
+            quota_keys: u64::MAX,
             ..TenantLimits::default()
         };
         limits.rate_limit.bytes_per_second = Some(1 << 20);
@@ -270,10 +276,8 @@ mod tests {
         assert_eq!(spec["consistency"], "leader");
         assert_eq!(spec["clusterRef"], json!({"name": "prod", "namespace": "kv"}));
         assert_eq!((&spec["tenantName"], &spec["ttl"]), (&json!("shop"), &json!({"max": "90s"})));
-        assert_eq!(
-            (&spec["quota"]["storage"], &spec["credentials"]),
-            (&json!("1Gi"), &json!({"token": false}))
-        );
+        assert_eq!(spec["quota"], json!({"storage": "1Gi", "keys": 1_000_000_000_000_u64}));
+        assert_eq!(spec["credentials"], json!({"token": false}));
         let grants = json!([
             {"name": "a.b", "secretName": "shop-eu-a-b-token", "admin": true, "expiresAt": "1970-01-01T00:01:00Z"},
             {"name": "a@b", "secretName": "shop-eu-a-b-token-1", "admin": true},

@@ -1,5 +1,6 @@
 //! Writes results to stdout, and errors, notes, questions and progress to stderr.
 
+mod limits;
 mod text;
 
 use std::{
@@ -12,6 +13,7 @@ use std::{
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
+pub use self::limits::{amount, limits};
 pub use self::text::{
     COLUMN_GAP, age, alternatives, bytes, count, escape, escape_json, escape_lines, is_invisible, key, key_for_stdout, names, quoted,
     shell_word, table, table_with_gap, whole_seconds,

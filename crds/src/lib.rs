@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod conditions;
 pub mod definition;
 pub mod duration;
+mod limits_page;
 mod metadata_rules;
 pub mod names;
 pub mod quantity;

@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use grant::{Grant, GrantRule, GrantState, GrantStatus, OidcHolder, PasswordSource, RequiredClaim, Scope};
-pub use policy::{Access, TenantLimits, TenantPolicy, TenantQuota, TenantRateLimit, TenantTtl};
+pub use policy::{Access, LimitValues, TenantPolicy};
 pub use secret_template::SecretTemplate;
 pub use status::{CredentialsStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
 
@@ -118,19 +118,23 @@ pub struct TenantSpec {
 
     /// The tenant's storage quota.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub quota: TenantQuota,
+    #[schemars(transform = policy::section("quota"))]
+    pub quota: LimitValues,
 
     /// Per-record and per-batch limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub limits: TenantLimits,
+    #[schemars(transform = policy::section("limits"))]
+    pub limits: LimitValues,
 
     /// Record expiry.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub ttl: TenantTtl,
+    #[schemars(transform = policy::section("ttl"))]
+    pub ttl: LimitValues,
 
     /// The tenant's rate limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub rate_limit: TenantRateLimit,
+    #[schemars(transform = policy::section("rateLimit"))]
+    pub rate_limit: LimitValues,
 
     /// The tenant's share of contended capacity, from 1 to 100. Default: the cluster's, or else 1.
     ///

@@ -4,7 +4,8 @@ import re
 
 from harness.programs import ROOT
 
-SOURCES = ["api/src", "node/src", "node/core/src", "node/state/src", "backup/src", "clients/rust/src", "cli/src/import", "cli/src/records"]
+SOURCES = ["api/src", "lib/policy/src", "node/src", "node/core/src", "node/state/src"]
+SOURCES += ["backup/src", "clients/rust/src", "cli/src/import", "cli/src/records"]
 CONSTANT = re.compile(r"const (\w+): u(?:size|32|64) = ([\d_ <*()+-]+);")
 
 

@@ -13,3 +13,17 @@ file: api/src/export.rs
 find: "if count != records =>"
 replace: "if count < records =>"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::imports::end_line"]
+---
+name: a-stored-quota-is-refused
+proves: a quota above the maximum that an earlier release stored can still be restored, moved and kept
+file: lib/policy/src/limits.rs
+find: "&& !is_stored_quota {"
+replace: "&& (!is_stored_quota || value > 0) {"
+check: [cargo, test, --locked, -p, kvfleet-policy, --lib, --, only_a_stored_quota]
+---
+name: one-large-collection-fills-the-quota
+proves: the plugin reports no full quota for one large collection that can still grow
+file: lib/policy/src/pressure.rs
+find: ".min(limits.max_value_size);"
+replace: ";"
+check: [cargo, test, --locked, -p, kvfleet-cli, --lib, --, also_for_one_large_collection]

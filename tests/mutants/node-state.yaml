@@ -233,10 +233,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests:
 name: a-row-omits-the-highest-rate-limit
 proves: a row without a rate limit has the bytes and the meaning of release 0.2.0, so members of both releases have equal digests
 file: node/state/src/state/codec/configuration.rs
-find: |2-
-      12 = rate_limit or RateLimit::DEFAULT_0_2,
-replace: |2-
-      12 = rate_limit or RateLimit::default(),
+find: "rate_limit: RateLimit::DEFAULT_0_2,"
+replace: "rate_limit: RateLimit::default(),"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::golden"]
 ---
 name: a-scan-reports-an-unrecorded-expiry
@@ -293,7 +291,7 @@ proves: errors of password routes quote nothing
 file: node/core/src/protocol/json.rs
 find: 'if !error.is_data() ||'
 replace: 'if error.is_data() ||'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access, -k, test_errors_of_password_routes]
 ---
 name: an-idempotency-key-is-not-stored

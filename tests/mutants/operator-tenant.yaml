@@ -10,7 +10,7 @@ proves: the API server refuses unknown fields in a grant
 file: crds/generated/tenants.yaml
 find: 'size(dyn(self)) == (has(self.scopes)'
 replace: 'size(dyn(self)) >= (has(self.scopes)'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access, -k, test_mistake_that_would_widen]
 ---
 name: a-name-is-placed-on-two-shards
@@ -251,8 +251,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::cleanup
 name: weight-ignores-its-ceiling
 proves: no Tenant gets a weight above the cluster's ceiling
 file: operator/src/tenant/validate/resolve.rs
-find: 'tenancy.ceilings.weight]'
-replace: 'None]'
+find: 'cluster.spec.tenancy.ceilings.values()'
+replace: 'TenantPolicy { weight: None, ..cluster.spec.tenancy.ceilings.clone() }.values()'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "weight_follows_the_defaults_and_ceilings"]
 ---
 name: redis-url-ignores-required-tls

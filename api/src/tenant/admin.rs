@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kvfleet_policy::Used;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    config::{TenantConfig, TenantOptions, TenantState, Used},
+    config::{TenantConfig, TenantOptions, TenantState},
     weight::Weight,
 };
 use crate::{

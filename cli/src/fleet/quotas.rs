@@ -1,15 +1,14 @@
 //! The exact usage of tenants, and the warnings about their quotas.
 
+use kvfleet_api::tenant::{
+    TenantLimits, Used, bounds,
+    policy::{Pressure, QuotaUse},
+};
 use kvfleet_crds::conditions::Reason;
 use serde::Serialize;
 
-use super::{page::number, related::TenantSummary};
+use super::related::TenantSummary;
 use crate::{metrics::Activity, output};
-
-const NEAR_PERCENT: u64 = 90;
-const REACHED_PERCENT: u64 = 99;
-/// The operator warns earlier about a quota that a few large writes would fill, but not below this.
-const MIN_PRESSURE_PERCENT: u64 = 70;
 
 /// A tenant that is near or at a quota.
 #[derive(Clone, Debug, Serialize)]
@@ -42,71 +41,66 @@ pub fn warnings<'a>(tenants: impl IntoIterator<Item = &'a TenantSummary>) -> Vec
     warnings
 }
 
-/// The use of one quota.
-struct QuotaUsage {
-    field: &'static str,
-    used: u64,
-    limit: u64,
-    /// The usage that a record of the tenant's average size adds.
-    record: u64,
-    format: fn(u64) -> String,
+fn percent(quota: &QuotaUse) -> u64 {
+    quota.used.saturating_mul(100) / quota.limit.max(1)
 }
 
-impl QuotaUsage {
-    fn percent(&self) -> u64 {
-        self.used.saturating_mul(100) / self.limit.max(1)
-    }
-
-    /// Writes are refused before the last byte is used.
-    fn is_reached(&self) -> bool {
-        let is_record_refused = self.used.saturating_add(self.record) > self.limit;
-        self.percent() >= REACHED_PERCENT || (is_record_refused && self.percent() >= MIN_PRESSURE_PERCENT)
-    }
+/// Returns the quota with the highest pressure, or `None` for a cache. `write_bytes` stands in for unknown limits on the size of a write.
+fn fullest(tenant: &TenantSummary, write_bytes: u64) -> Option<QuotaUse> {
+    let limits = match &tenant.limits {
+        Some(limits) => limits.clone(),
+        None if tenant.is_cache => return None,
+        None => TenantLimits {
+            quota_storage: tenant.storage_quota_bytes?,
+            quota_keys: tenant.key_quota?,
+            max_value_size: write_bytes.min(bounds::VALUE_SIZE_MAX),
+            max_batch_size: write_bytes,
+            ..TenantLimits::default()
+        },
+    };
+    let used = Used {
+        storage: tenant.storage_bytes?,
+        keys: tenant.keys?,
+    };
+    let quotas = QuotaUse::of(&limits, used)?;
+    quotas.into_iter().max_by_key(|quota| (quota.pressure(0), percent(quota)))
 }
 
 impl QuotaWarning {
     /// Returns `None` for a cache, which is full by design.
     pub fn of(tenant: &TenantSummary) -> Option<Self> {
-        if tenant.is_cache {
-            return None;
+        // The verdict depends on the limits of a write, which a Tenant's status lacks. It lies between the verdicts for the lowest and
+        // the highest limits, and the operator's condition decides within that range. If the limits are known, the two are the same.
+        let lowest = fullest(tenant, 0)?;
+        let highest = fullest(tenant, bounds::BATCH_BYTES_MAX)?;
+        let mut condition = match tenant.quota_pressure.as_deref() {
+            None => Pressure::Normal,
+            Some(reason) if reason == Reason::QUOTA_REACHED.as_str() => Pressure::Reached,
+            Some(_) => Pressure::Near,
+        };
+        // The condition can be 30 seconds old, so it does not count if the tenant has since freed its quota.
+        if tenant.usage_exact {
+            condition = condition.min(highest.pressure(0));
         }
 
-        let storage = QuotaUsage {
-            field: "quota.storage",
-            used: tenant.storage_bytes?,
-            limit: tenant.storage_quota_bytes?,
-            record: tenant.storage_bytes?.checked_div(tenant.keys?).unwrap_or(0).max(1),
-            format: output::bytes,
-        };
-        let keys = QuotaUsage {
-            field: "quota.keys",
-            used: tenant.keys?,
-            limit: tenant.key_quota?,
-            record: 1,
-            format: number,
-        };
-        let fuller = [storage, keys]
-            .into_iter()
-            .max_by_key(|usage| (usage.is_reached(), usage.percent()))?;
-
-        // The condition can be 30 seconds old, so it does not count if the tenant has since freed much of its quota.
-        let is_outdated = tenant.usage_exact && fuller.percent() < MIN_PRESSURE_PERCENT;
-        let condition = tenant.quota_pressure.as_deref().filter(|_| !is_outdated);
-        let (reason, state) = if fuller.is_reached() || condition == Some(Reason::QUOTA_REACHED.as_str()) {
-            (Reason::QUOTA_REACHED, "has reached")
-        } else if fuller.percent() >= NEAR_PERCENT || condition.is_some() {
-            (Reason::NEAR_QUOTA, "is near")
+        let (quota, pressure) = if condition > lowest.pressure(0) {
+            (highest, condition)
         } else {
-            return None;
+            (lowest, lowest.pressure(0))
+        };
+        let (reason, state) = match pressure {
+            Pressure::Normal => return None,
+            Pressure::Near => (Reason::NEAR_QUOTA, "is near"),
+            Pressure::Reached => (Reason::QUOTA_REACHED, "has reached"),
         };
 
         let message = format!(
             "tenant {} {state} {}: {} of {} ({}%). Find what fills it with `kubectl kv du {}`, or raise the quota",
             tenant.name,
-            fuller.field,
-            (fuller.format)(fuller.used),
-            (fuller.format)(fuller.limit),
-            fuller.percent(),
+            quota.path,
+            output::amount(quota.unit, quota.used),
+            output::amount(quota.unit, quota.limit),
+            percent(&quota),
             tenant.flags(),
         );
         Some(QuotaWarning {
@@ -118,5 +112,52 @@ impl QuotaWarning {
 
     pub fn is_reached(&self) -> bool {
         self.reason == Reason::QUOTA_REACHED.as_str()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn verdict_is_the_operators_also_for_one_large_collection() {
+        let known = || Some(TenantLimits::default());
+        for (mebibytes, limits, condition, expected) in [
+            (720, known(), None, None),
+            (720, None, None, None),
+            (930, known(), None, Some("NearQuota")),
+            (1_020, None, None, Some("QuotaReached")),
+            // The tenant has freed its quota since the operator wrote the condition.
+            (720, None, Some("QuotaReached"), None),
+            (930, None, Some("QuotaReached"), Some("NearQuota")),
+        ] {
+            let tenant = TenantSummary {
+                storage_bytes: Some(mebibytes << 20),
+                storage_quota_bytes: Some(1 << 30),
+                keys: Some(1),
+                key_quota: Some(1_000_000),
+                usage_exact: true,
+                limits,
+                quota_pressure: condition.map(str::to_owned),
+                ..TenantSummary::default()
+            };
+            assert_eq!(QuotaWarning::of(&tenant).map(|warning| warning.reason), expected, "{tenant:?}");
+        }
+    }
+
+    #[test]
+    fn condition_decides_if_the_limits_of_a_write_are_unknown() {
+        let mut tenant = TenantSummary {
+            storage_bytes: Some(810),
+            storage_quota_bytes: Some(1_000),
+            keys: Some(3),
+            key_quota: Some(100),
+            usage_exact: true,
+            ..TenantSummary::default()
+        };
+        assert!(QuotaWarning::of(&tenant).is_none());
+
+        tenant.quota_pressure = Some("QuotaReached".to_owned());
+        assert!(QuotaWarning::of(&tenant).unwrap().message.contains("has reached quota.storage"));
     }
 }

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, time::Duration};
 
 use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 use kube::{ResourceExt, api::ListParams, core::DeserializeGuard};
-use kvfleet_api::tenant::TenantState;
+use kvfleet_api::tenant::{TenantLimits, TenantState};
 use kvfleet_crds::{
     Tenant,
     conditions::{self, ConditionType},
@@ -66,6 +66,10 @@ pub struct TenantSummary {
     /// The uids by which the members may know it, the likelier first. A restored Tenant has its predecessor's.
     #[serde(skip)]
     pub uids: Vec<String>,
+    /// The limits that a member has reported. The status of a Tenant has only the quotas.
+    #[serde(skip)]
+    pub limits: Option<TenantLimits>,
+    /// Whether the spec of the Tenant asks for eviction.
     #[serde(skip)]
     pub is_cache: bool,
     /// The reason of the condition QuotaPressure.
@@ -186,6 +190,7 @@ impl TenantSummary {
             key_quota: status.quota.map(|quota| quota.keys),
             usage_exact: false,
             uids: status.predecessor_uid.into_iter().chain(tenant.uid()).collect(),
+            limits: None,
             is_cache: tenant.spec.eviction == Eviction::LeastRecentlyUsed,
             quota_pressure: conditions::find(&status.conditions, ConditionType::QUOTA_PRESSURE).map(|found| found.reason.clone()),
         }
@@ -252,7 +257,7 @@ pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
         keys: Some(tenant.usage.keys),
         key_quota: Some(tenant.config.limits.quota_keys),
         usage_exact: true,
-        is_cache: tenant.config.limits.evicts(),
+        limits: Some(tenant.config.limits),
         ..TenantSummary::default()
     }));
     tenants.items.sort_by(|a, b| a.name.cmp(&b.name));

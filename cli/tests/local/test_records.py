@@ -162,7 +162,9 @@ def test_ls_merges_folders_and_follows_cursors(kv, group):
 def test_usage_shows_quotas(kv):
     kv("put", "key", "value")
     assert kv("usage", "-o", "json").json()["storage"]["used"] == 8
-    assert "1 of 1,000,000 (0%)" in kv("usage").text
+    text = kv("usage").text
+    assert "1 of 1,000,000 (0%)" in text
+    assert ["Max", "list", "length:", "10,000"] in map(str.split, text.splitlines())
 
 
 def test_usage_shows_the_settings_in_force(command, tmp_path):

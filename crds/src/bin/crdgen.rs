@@ -1,5 +1,5 @@
 //! Prints the CustomResourceDefinitions as YAML. With `--write` or `--check`, writes or verifies the generated files in a checkout: the
-//! chart's templates, plain copies for `kubectl apply`, and the reference page.
+//! chart's templates, plain copies for `kubectl apply`, and the reference pages.
 
 use std::{env, fs, io, path::Path, process::ExitCode};
 

@@ -1,9 +1,18 @@
 //! Access, quota, limits, expiry, rate limits and weight. A Tenant requests them, and a KvCluster sets their defaults and ceilings.
 
-use schemars::JsonSchema;
+use std::collections::BTreeMap;
+
+use kvfleet_policy::{LIMITS, Limit, Policy, Unit};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::{duration::Duration, quantity::Quantity, rules};
+
+const VALIDATIONS: &str = "x-kubernetes-validations";
+
+/// One section of the limits, such as `quota`: the value of each field by its name, as written in the manifest.
+pub type LimitValues = BTreeMap<String, Value>;
 
 /// The requests that a tenant accepts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,24 +32,48 @@ pub enum Access {
 pub struct TenantPolicy {
     /// A tenant's storage quota.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub quota: TenantQuota,
+    #[schemars(transform = section("quota"))]
+    pub quota: LimitValues,
 
     /// Per-record and per-batch limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub limits: TenantLimits,
+    #[schemars(transform = section("limits"))]
+    pub limits: LimitValues,
 
     /// Record expiry.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub ttl: TenantTtl,
+    #[schemars(transform = section("ttl"))]
+    pub ttl: LimitValues,
 
     /// A tenant's rate limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub rate_limit: TenantRateLimit,
+    #[schemars(transform = section("rateLimit"))]
+    pub rate_limit: LimitValues,
 
     /// A tenant's share of contended capacity, from 1 to 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), extend("x-kubernetes-validations" = weight_rules()))]
     pub weight: Option<u32>,
+}
+
+impl TenantPolicy {
+    /// Returns the fields that are set, including `weight`.
+    pub fn values(&self) -> Policy {
+        let sections = [
+            ("quota", &self.quota),
+            ("limits", &self.limits),
+            ("ttl", &self.ttl),
+            ("rateLimit", &self.rate_limit),
+        ];
+        let mut policy = Policy::from_iter(self.weight.map(|weight| ("weight".to_owned(), weight.to_string())));
+        for (section, values) in sections {
+            for (name, value) in values.iter().filter(|(_, value)| !value.is_null()) {
+                let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                policy.insert(format!("{section}.{name}"), text);
+            }
+        }
+        policy
+    }
 }
 
 /// Repeats the schema's bounds, whose messages name only the bound that was violated.
@@ -51,108 +84,34 @@ pub(super) fn weight_rules() -> rules::Rules {
     )
 }
 
-/// A tenant's storage quota.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TenantQuota {
-    /// Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: the cluster's, or else 1Gi.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("x-kubernetes-validations" = rules::quantity("quota.storage", "0", "1Pi")))]
-    pub storage: Option<Quantity>,
+/// Returns a transform that gives a [`LimitValues`] the fields of one section of [`LIMITS`].
+pub(super) fn section(section: &'static str) -> impl Fn(&mut Schema) {
+    move |schema| {
+        let limits = LIMITS.iter().filter(|limit| limit.split_path().0 == section);
+        let fields = limits.map(|limit| (limit.split_path().1, field_schema(limit)));
+        schema.remove("additionalProperties");
+        schema.insert("properties".to_owned(), fields.collect());
 
-    /// Number of keys. Default: the cluster's, or else 1000000.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0, max = 1_000_000_000_000_u64))]
-    pub keys: Option<u64>,
+        if section == "ttl" {
+            let message = "ttl.default must not be longer than ttl.max: lower the one or raise the other";
+            schema.insert(VALIDATIONS.to_owned(), json!(rules::duration_order("default", "max", message)));
+        }
+    }
 }
 
-/// Per-record and per-batch limits.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TenantLimits {
-    /// The longest key in characters (Unicode scalar values), from 1 to 8192. Default: the cluster's, or else
-    /// 512, or 8192 with the Redis port.
-    ///
-    /// A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 8_192))]
-    pub max_key_length: Option<u32>,
-
-    /// The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster's, or else
-    /// 1Mi, or 8Mi with the Redis port.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxValueSize", "0", "8Mi")))]
-    pub max_value_size: Option<Quantity>,
-
-    /// The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: the cluster's, or else 1Ki.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxMetadataSize", "0", "8Ki")))]
-    pub max_metadata_size: Option<Quantity>,
-
-    /// The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: the cluster's, or else 10000.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 100_000))]
-    pub max_list_length: Option<u64>,
-
-    /// The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: the cluster's, or else 100.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000))]
-    pub max_feeds: Option<u64>,
-
-    /// The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster's, or else 4Mi.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxBatchSize", "0", "16Mi")))]
-    pub max_batch_size: Option<Quantity>,
-
-    /// The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: the cluster's, or else
-    /// 1000, or 10000 with the Redis port.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 10_000))]
-    pub max_batch_operations: Option<u64>,
-}
-
-/// A tenant's rate limits. Requests above them fail with 429.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TenantRateLimit {
-    /// Average requests per second across all members, from 1 to 1000000. Default: the cluster's, or else 1000000.
-    ///
-    /// A batch counts as one. Reads with `consistency=any` or `bounded` are counted per member.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000_000))]
-    pub requests_per_second: Option<u64>,
-
-    /// The maximum burst of requests after an idle period, from 1 to 1000000. Default: the cluster's, or else twice requestsPerSecond, up
-    /// to 1000000.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000_000))]
-    pub burst: Option<u64>,
-
-    /// Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: the cluster's, or
-    /// else no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("x-kubernetes-validations" = rules::quantity("rateLimit.bytesPerSecond", "1Ki", "1Ti")))]
-    pub bytes_per_second: Option<Quantity>,
-}
-
-/// Record expiry.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = rules::duration_order(
-    "default",
-    "max",
-    "ttl.default must not be longer than ttl.max: lower the one or raise the other",
-)))]
-pub struct TenantTtl {
-    /// The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: the cluster's, or else no expiry.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Duration", extend("x-kubernetes-validations" = rules::duration("ttl.default", "1s", "87600h")))]
-    pub default: Option<Duration>,
-
-    /// The highest TTL that a write may set, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
-    ///
-    /// If set, every new or replaced record expires. Older records keep their expiry until you run `kubectl kv apply-max-ttl`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Duration", extend("x-kubernetes-validations" = rules::duration("ttl.max", "1s", "87600h")))]
-    pub max: Option<Duration>,
+fn field_schema(limit: &Limit) -> Schema {
+    let [min, max] = limit.format_range();
+    let with_rules = |mut schema: Schema, rules: rules::Rules| {
+        schema.insert(VALIDATIONS.to_owned(), json!(rules));
+        schema
+    };
+    let generator = &mut SchemaGenerator::default();
+    let mut schema = match limit.unit {
+        Unit::Count => json_schema!({"type": "integer", "format": "int64", "minimum": limit.range.start(), "maximum": limit.range.end()}),
+        Unit::Bytes => with_rules(Quantity::json_schema(generator), rules::quantity(limit.path, &min, &max)),
+        Unit::Milliseconds => with_rules(Duration::json_schema(generator), rules::duration(limit.path, &min, &max)),
+    };
+    let description = limit.describe().replace("Default:", "Default: the cluster's, or else");
+    schema.insert("description".to_owned(), description.into());
+    schema
 }

@@ -91,7 +91,7 @@ fn each_definition_is_under_256_kib() {
 #[test]
 fn generated_files_are_up_to_date() {
     let files = definition::files(reference::page).unwrap();
-    assert_eq!(files.len(), 1 + 2 * definition::all().len());
+    assert_eq!(files.len(), 2 + 2 * definition::all().len());
     for (path, content) in files {
         let found = fs::read_to_string(checkout().join(&path)).unwrap_or_default();
         assert!(

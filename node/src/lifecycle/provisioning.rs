@@ -26,10 +26,7 @@ pub(super) struct Provisioning {
 /// startup.
 pub(super) fn load(mode: &Mode, addresses: &Addresses, data_dir: &DataDir) -> Result<(PathBuf, PathBuf, Provisioning), LifecycleError> {
     let defaults = match addresses.redis {
-        Some(_) => TenantLimits {
-            max_value_size: kvfleet_api::tenant::bounds::VALUE_SIZE_MAX,
-            ..TenantLimits::default_with_redis()
-        },
+        Some(_) => TenantLimits::default_with_redis(),
         None => TenantLimits::default(),
     };
     match mode {

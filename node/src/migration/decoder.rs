@@ -3,7 +3,7 @@
 use bytes::{Buf, Bytes};
 use kvfleet_api::{
     admin::Settings,
-    tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, bounds},
+    tenant::{Access, RateLimit, TenantConfig, TenantLimits, bounds},
 };
 use kvfleet_node_state::state::{DecodeError, Kind};
 
@@ -136,8 +136,9 @@ impl Decoder {
                 max_batch_size: bounds::BATCH_BYTES,
                 max_batch_operations: bounds::BATCH_OPERATIONS as u64,
                 rate_limit: UNLIMITED,
-                eviction: Eviction::Reject,
-                max_feeds: bounds::FEEDS_DEFAULT,
+                max_feeds: 100,
+                // No eviction, and none of the optional limits.
+                ..TenantLimits::default()
             },
         })
     }

@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use kvfleet_node_state::{
-    state::rows::{keys, meta},
+    state::{
+        Level,
+        rows::{keys, meta},
+    },
     storage::{Direction, FjallStoreManager, KeyRange, Keyspace, RowWrite, Store},
 };
 
@@ -13,7 +16,9 @@ use crate::{
     member::{Member, eventually},
 };
 
-const LEVEL_ERROR: &str = "this data is of feature level 11, this program knows up to 10: run kvnode of a version that knows level 11";
+const FLOOR: u64 = Level::FLOOR.0 as u64;
+const NEWEST: u64 = Level::NEWEST.0 as u64;
+const NEXT: u64 = NEWEST + 1;
 
 /// Waits until every member reports `level`.
 fn wait_for_level(cluster: &Cluster, level: u64) {
@@ -48,24 +53,26 @@ fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 fn data_of_a_higher_level_is_rejected_and_left_unmodified() {
     let mut cluster = Cluster::stable();
     cluster.write_until_acknowledged(&[0], "before");
-    wait_for_level(&cluster, 10);
+    wait_for_level(&cluster, NEWEST);
     let report = cluster.report(0);
-    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 10, "highest": 10}));
+    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": FLOOR, "highest": NEWEST}));
     let stats = cluster.admin(0, "GET", "/admin/stats", None).json();
-    assert!(stats["level"] == 10 && stats["supportedLevels"]["highest"] == 10, "{stats}");
+    assert!(stats["level"] == NEWEST && stats["supportedLevels"]["highest"] == NEWEST, "{stats}");
 
     cluster.terminate(2);
-    store_level(&cluster.members[2].data, 11);
+    store_level(&cluster.members[2].data, NEXT);
+    let error =
+        format!("this data is of feature level {NEXT}, this program knows up to {NEWEST}: run kvnode of a version that knows level {NEXT}");
     let before = rows(&cluster.members[2].data);
     for _ in 0..2 {
         cluster.spawn(2, &[]);
         let status = cluster.member(2).wait_for_exit().unwrap();
         assert_eq!(status.code(), Some(1), "{}", cluster.members[2].log());
-        assert!(cluster.members[2].log().contains(LEVEL_ERROR), "{}", cluster.members[2].log());
+        assert!(cluster.members[2].log().contains(&error), "{}", cluster.members[2].log());
         assert_eq!(rows(&cluster.members[2].data), before);
     }
     cluster.write_until_acknowledged(&[0], "meanwhile");
-    store_level(&cluster.members[2].data, 10);
+    store_level(&cluster.members[2].data, NEWEST);
     cluster.spawn_ready(2, &[]);
     for key in ["before", "meanwhile"] {
         assert_eq!(cluster.value(2, key), key);
@@ -76,7 +83,7 @@ fn data_of_a_higher_level_is_rejected_and_left_unmodified() {
 fn new_cluster_starts_at_the_floor_despite_a_hold() {
     let cluster = Cluster::start_with(builder(3).stable_leader().env("KVNODE_HOLD_LEVEL", "true"));
     for index in 0..3 {
-        assert_eq!(cluster.report(index)["level"], 10);
+        assert_eq!(cluster.report(index)["level"], FLOOR);
         let port = cluster.address(index, Port::Data);
         assert_eq!(cluster.acme.send(port, "POST", "counters/n", br#"{"add":1}"#).status, 200);
     }
@@ -85,11 +92,12 @@ fn new_cluster_starts_at_the_floor_despite_a_hold() {
 #[test]
 fn unsupported_max_level_is_rejected() {
     let logs = tempfile::tempdir().expect("a directory");
-    for level in ["9", "11"] {
-        let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--max-level", level]);
+    for level in [FLOOR - 1, NEXT] {
+        let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--max-level", &level.to_string()]);
         assert_eq!(member.wait().code(), Some(2));
         let stderr = member.stderr();
-        assert!(stderr.contains("must be a feature level between 10 and 10"), "{stderr}");
+        let expected = format!("must be a feature level between {FLOOR} and {NEWEST}");
+        assert!(stderr.contains(&expected), "{stderr}");
         assert!(stderr.contains("remove the flag"), "{stderr}");
     }
 }

@@ -77,9 +77,8 @@ pub fn validate(
             message: format!("the KvCluster {cluster_name} is being deleted"),
         });
     }
-    let mut limits = resolve(&tenant.spec, &resolve::tenancy(cluster))?;
-    limits.access = resolve::effective_access(&tenant.spec, cluster);
-    let weight = resolve::weight(&tenant.spec, &cluster.spec.tenancy)?;
+    let limits = resolve(&tenant.spec, cluster)?;
+    let weight = resolve::weight(&tenant.spec, cluster)?;
     if let Some(message) = name_conflict(tenant, &names.tenant, cluster, competitors, name_owner) {
         return Err(TenantRejection {
             reason: Reason::TENANT_NAME_TAKEN,
@@ -149,8 +148,8 @@ fn has_priority(competitor: &Tenant, tenant: &Tenant, cluster: &KvCluster) -> bo
     let age = |tenant: &Tenant| (tenant.creation_timestamp(), tenant.uid());
     competitor.metadata.deletion_timestamp.is_none()
         && age(competitor) < age(tenant)
-        && resolve(&competitor.spec, &cluster.spec.tenancy).is_ok()
-        && resolve::weight(&competitor.spec, &cluster.spec.tenancy).is_ok()
+        && resolve(&competitor.spec, cluster).is_ok()
+        && resolve::weight(&competitor.spec, cluster).is_ok()
 }
 
 #[cfg(test)]

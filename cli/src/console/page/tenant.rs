@@ -1,6 +1,6 @@
 //! The overview of a tenant: its quota, limits, cost and slow requests.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use kube::ResourceExt;
 use kvfleet_api::usage::Usage;
@@ -23,7 +23,7 @@ use crate::{
         related::TenantSummary,
     },
     metrics::{Sample, TenantMetrics},
-    output::age,
+    output,
 };
 
 pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
@@ -67,7 +67,7 @@ fn with_usage(summary: TenantSummary, usage: &Usage) -> TenantSummary {
         keys: Some(usage.keys.used),
         key_quota: Some(usage.keys.provisioned),
         usage_exact: true,
-        is_cache: usage.limits.evicts(),
+        limits: Some(usage.limits.clone()),
         ..summary
     }
 }
@@ -185,41 +185,16 @@ fn quota_tiles(summary: &TenantSummary) -> Markup {
 
 fn limits(usage: &Usage) -> Markup {
     let limits = &usage.limits;
-    let rate = &limits.rate_limit;
-    let ttl = |milliseconds: Option<u64>| Some(milliseconds.map_or_else(|| "None".to_owned(), |ms| age(Duration::from_millis(ms))));
-    let requests = units::number(rate.requests_per_second);
-    let burst = units::number(rate.burst);
-    let batch = format!(
-        "{} operations, {}",
-        units::number(limits.max_batch_operations),
-        units::size(limits.max_batch_size)
-    );
-    view::facts(&[
-        ("Access", Some(variant_name(&limits.access))),
-        (
-            "At the quota",
-            Some(
-                if limits.evicts() {
-                    "Evict the least recently used keys"
-                } else {
-                    "Reject writes"
-                }
-                .to_owned(),
-            ),
-        ),
-        ("Read consistency", Some(usage.consistency.as_str().to_owned())),
-        ("Request rate", Some(format!("{requests}/s, burst {burst}"))),
-        ("Bandwidth", rate.bytes_per_second.map(|bytes| units::size(bytes) + "/s")),
-        (
-            "Key length",
-            Some(format!("{} characters", units::number(limits.max_key_length.into()))),
-        ),
-        ("Value size", Some(units::size(limits.max_value_size))),
-        ("Metadata size", Some(units::size(limits.max_metadata_size))),
-        ("List length", Some(units::number(limits.max_list_length))),
-        ("Batch", Some(batch)),
-        ("Default TTL", ttl(limits.ttl_default_ms)),
-        ("Maximum TTL", ttl(limits.ttl_max_ms)),
-        ("Change feeds per member", Some(units::number(limits.max_feeds))),
-    ])
+    let when_full = if limits.evicts() {
+        "Evict the least recently used keys"
+    } else {
+        "Reject writes"
+    };
+    let settings = [
+        ("Access", variant_name(&limits.access)),
+        ("At the quota", when_full.to_owned()),
+        ("Read consistency", usage.consistency.as_str().to_owned()),
+    ];
+    let facts = settings.into_iter().chain(output::limits(limits));
+    view::facts(&Vec::from_iter(facts.map(|(label, value)| (label, Some(value)))))
 }

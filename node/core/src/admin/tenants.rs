@@ -11,7 +11,7 @@ use axum::{
 use kvfleet_api::{
     Code,
     access::TenantAccess,
-    tenant::{DeleteMode, RateLimit, TenantConfig, TenantOptions, TenantReport, TenantRequest, Weight, bounds},
+    tenant::{DeleteMode, TenantConfig, TenantLimits, TenantOptions, TenantReport, TenantRequest, Weight},
 };
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -39,7 +39,8 @@ pub(super) async fn read(State(member): State<AdminContext>, Path(name): Path<St
 
 pub(super) async fn put(State(member): State<AdminContext>, Path(name): Path<String>, body: Bytes) -> Result<HttpResponse, Failure> {
     let request = parse_body(&json::to_utf8(body)?)?;
-    validate(&name, &request.config)?;
+    let stored = member.views.latest().tenant(&name);
+    validate(&name, &request.config, stored.as_ref().map(|tenant| &tenant.config.limits))?;
     let command = Command::put_tenant(name, request);
     respond_to_change(propose_change(&member, command).await?)
 }
@@ -142,7 +143,9 @@ fn parse_delete_query(query: &str) -> Result<(DeleteMode, String), Failure> {
 }
 
 /// Rejects an invalid configuration before it reaches the log. The operator validates it too, but may be older than this member.
-pub(super) fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure> {
+///
+/// `stored` has the limits that this shard, another shard or a backup already holds for the tenant.
+pub(super) fn validate(name: &str, config: &TenantConfig, stored: Option<&TenantLimits>) -> Result<(), Failure> {
     let invalid = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, format!("{pointer} {detail}")).pointer(pointer));
 
     if !is_dns_label(name) {
@@ -159,63 +162,66 @@ pub(super) fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure>
         return invalid("/credentialGeneration", "starts at 1");
     }
 
-    let limits = &config.limits;
-    if !(1..=bounds::LONG_KEY_LENGTH_MAX).contains(&limits.max_key_length) {
-        return invalid("/limits/maxKeyLength", "must be between 1 and 8192");
-    }
-    if limits.max_value_size > bounds::VALUE_SIZE_MAX {
-        return invalid("/limits/maxValueSize", "must be at most 8388608");
-    }
-    if limits.max_metadata_size > bounds::METADATA_SIZE_MAX {
-        return invalid("/limits/maxMetadataSize", "must be at most 8192");
-    }
-    if !(1..=bounds::LIST_LENGTH_MAX).contains(&limits.max_list_length) {
-        return invalid("/limits/maxListLength", "must be between 1 and 100000");
-    }
-    if !(1..=bounds::FEEDS_MAX).contains(&limits.max_feeds) {
-        return invalid("/limits/maxFeeds", "must be between 1 and 1000");
-    }
-    if !(1..=bounds::BATCH_OPERATIONS_MAX as u64).contains(&limits.max_batch_operations) {
-        return invalid("/limits/maxBatchOperations", "must be between 1 and 10000");
-    }
-    if limits.max_batch_size > bounds::BATCH_BYTES_MAX {
-        return invalid("/limits/maxBatchSize", "must be at most 16777216");
-    }
-
-    let RateLimit {
-        requests_per_second,
-        burst,
-        bytes_per_second,
-    } = limits.rate_limit;
-    if !(1..=bounds::REQUESTS_MAX).contains(&requests_per_second) {
-        return invalid("/limits/rateLimit/requestsPerSecond", "must be between 1 and 1000000");
-    }
-    if !(1..=bounds::REQUESTS_MAX).contains(&burst) {
-        return invalid("/limits/rateLimit/burst", "must be between 1 and 1000000");
-    }
-    if bytes_per_second.is_some_and(|rate| !(bounds::BYTES_PER_SECOND_MIN..=bounds::BYTES_PER_SECOND_MAX).contains(&rate)) {
-        return invalid(
-            "/limits/rateLimit/bytesPerSecond",
-            "must be between 1 KiB and 1 TiB; leave it out for no limit",
-        );
-    }
-
-    let ttl_range = bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS;
-    if limits.ttl_default_ms.is_some_and(|ttl| !ttl_range.contains(&ttl)) {
-        return invalid("/limits/ttlDefaultMs", "must be between a second and ten years");
-    }
-    if limits.ttl_max_ms.is_some_and(|ttl| !ttl_range.contains(&ttl)) {
-        return invalid("/limits/ttlMaxMs", "must be between a second and ten years");
-    }
-    match (limits.ttl_default_ms, limits.ttl_max_ms) {
-        (Some(default), Some(max)) if default > max => invalid("/limits/ttlDefaultMs", "must be at most ttlMaxMs"),
-        _ => Ok(()),
-    }
+    let checked = config.limits.check(stored);
+    checked.or_else(|error| invalid(&format!("/limits{}", error.pointer), &error.problem))
 }
 
 #[cfg(test)]
 mod tests {
+    use kvfleet_api::tenant::policy::{LIMITS, Limit, Unit};
+    use serde_json::json;
+
     use super::*;
+
+    /// Compares a value with the bounds in the generated CRD. Those of a quantity or a duration are in its CEL rule.
+    fn schema_allows(spec: &Value, limit: &Limit, value: u64) -> bool {
+        let (section, name) = limit.split_path();
+        let field = &spec["properties"][section]["properties"][name];
+        let bound = |keyword: &str, before: &str| {
+            let Some(rule) = field["x-kubernetes-validations"][0]["rule"].as_str() else {
+                return field[keyword].as_u64().expect(limit.path);
+            };
+            let text = rule.split_once(before).expect(rule).1;
+            limit.unit.parse(text.split([' ', '\'']).next().unwrap()).unwrap()
+        };
+        let range = match limit.unit {
+            Unit::Milliseconds => bound("minimum", "n >= int(duration('")..=bound("maximum", "n <= int(duration('"),
+            Unit::Count | Unit::Bytes => bound("minimum", "int(self) >= ")..=bound("maximum", "int(self) <= "),
+        };
+        range.contains(&value)
+    }
+
+    #[test]
+    fn schema_tenants_file_and_admin_port_have_the_same_bounds() {
+        let definition = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../crds/generated/tenants.yaml")).unwrap();
+        let definition: Value = crate::config::yaml::parse(&definition).unwrap();
+        let spec = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+
+        for limit in LIMITS {
+            let (min, max) = limit.range.clone().into_inner();
+            for value in [min, max, max + 1].into_iter().chain(min.checked_sub(1)) {
+                let case = format!("{} = {value}", limit.path);
+                let is_valid = (min..=max).contains(&value);
+                assert_eq!(schema_allows(spec, limit, value), is_valid, "{case}");
+
+                let (section, name) = limit.split_path();
+                let file = json!({"tenants": [{"name": "acme", section: {name: limit.unit.format(value)}}]});
+                match crate::standalone::tenants::parse(&file.to_string(), &TenantLimits::default(), &|path| std::fs::read(path)) {
+                    Ok(specs) => assert!(is_valid && (limit.get)(&specs[0].config.limits) == Some(value), "{case}"),
+                    Err(message) => assert!(!is_valid && message.contains(limit.path), "{case}: {message}"),
+                }
+
+                let mut limits = TenantLimits::default();
+                (limit.set)(&mut limits, value);
+                let body = json!(crate::standalone::tenants::TenantSpec::with_limits("acme", limits).config);
+                let request = parse_body(body.to_string().as_bytes()).expect(&case);
+                let refused = validate("acme", &request.config, None)
+                    .err()
+                    .and_then(|Failure(problem)| problem.pointer);
+                assert_eq!(refused, (!is_valid).then(|| format!("/limits{}", limit.pointer)), "{case}");
+            }
+        }
+    }
 
     #[test]
     fn delete_requires_mode_and_uid() {

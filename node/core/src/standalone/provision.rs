@@ -20,6 +20,8 @@ use crate::{
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Avoids a busy loop when a group that is shutting down rejects requests immediately.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The interval of the attempts, and of their warnings, while the feature level is too low.
+const LEVEL_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
 pub enum ProvisionError {
@@ -59,7 +61,9 @@ async fn awaits_promotion(group: &Group, views: &Views, name: &str) -> bool {
     false
 }
 
-/// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing.
+/// Proposes the tenant until the group responds, and has the feature level that the tenant needs.
+///
+/// A configuration that is already in effect changes nothing.
 ///
 /// # Errors
 /// Fails if the group rejects the tenant, another shard has it, or this member stops.
@@ -95,6 +99,12 @@ pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<Tena
             Err(error @ (ProposeError::NoLeader { .. } | ProposeError::Deadline { .. })) => {
                 tracing::info!(tenant = name, %error, "the tenant's configuration has not been accepted yet; trying again");
                 tokio::time::sleep(RETRY_DELAY).await;
+            }
+            // The leader raises the level once every member supports it, whether or not they are ready.
+            Err(ProposeError::NotYetSupported { needs, .. }) => {
+                let remedy = "upgrade every member and remove --hold-level, or remove the new limit from --tenants and restart";
+                tracing::warn!(tenant = name, %needs, remedy, "a limit of the tenant needs a higher feature level; trying again");
+                tokio::time::sleep(LEVEL_RETRY_DELAY).await;
             }
             Err(source) => {
                 return Err(ProvisionError::Stopped {

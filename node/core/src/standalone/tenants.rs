@@ -16,6 +16,7 @@
 //! ```
 
 use std::{
+    collections::BTreeMap,
     fs::File,
     io::Read,
     path::{Path, PathBuf},
@@ -23,9 +24,12 @@ use std::{
 
 use kvfleet_api::{
     access::TenantAccess,
-    tenant::{Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantReport, Weight, bounds},
+    tenant::{
+        Access, DefaultConsistency, Eviction, TenantConfig, TenantLimits, TenantOptions, TenantReport, Weight,
+        policy::{LIMITS, Policies, Policy},
+    },
 };
-use kvfleet_units::{duration, encoding, quantity};
+use kvfleet_units::encoding;
 use serde::Deserialize;
 
 use super::grants::{self, Credentials, GrantEntry, ReadFile};
@@ -108,13 +112,13 @@ struct TenantsFile {
 struct TenantEntry {
     name: String,
     #[serde(default)]
-    quota: Quota,
+    quota: Section,
     #[serde(default)]
-    limits: Limits,
+    limits: Section,
     #[serde(default)]
-    ttl: Ttl,
+    ttl: Section,
     #[serde(default)]
-    rate_limit: Rate,
+    rate_limit: Section,
     #[serde(default)]
     access: Access,
     #[serde(default)]
@@ -128,39 +132,8 @@ struct TenantEntry {
     grants: Vec<GrantEntry>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Quota {
-    storage: Option<Scalar>,
-    keys: Option<Scalar>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Limits {
-    max_key_length: Option<Scalar>,
-    max_value_size: Option<Scalar>,
-    max_metadata_size: Option<Scalar>,
-    max_batch_size: Option<Scalar>,
-    max_batch_operations: Option<Scalar>,
-    max_list_length: Option<Scalar>,
-    max_feeds: Option<Scalar>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Rate {
-    requests_per_second: Option<Scalar>,
-    burst: Option<Scalar>,
-    bytes_per_second: Option<Scalar>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Ttl {
-    default: Option<Scalar>,
-    max: Option<Scalar>,
-}
+/// The limits below one key, such as `quota`, by their names.
+type Section = BTreeMap<String, Option<Scalar>>;
 
 /// Reads the tenants in file order. Fails if the file is unreadable, or has an unknown field or an invalid value.
 pub fn read(path: &Path, defaults: &TenantLimits) -> Result<Vec<TenantSpec>, TenantsFileError> {
@@ -195,81 +168,31 @@ pub(crate) fn parse(text: &str, defaults: &TenantLimits, read_file: ReadFile<'_>
 }
 
 fn resolve(tenant: TenantEntry, defaults: &TenantLimits, read_file: ReadFile<'_>) -> Result<TenantSpec, String> {
-    let TenantEntry { name, limits, .. } = tenant;
+    let name = tenant.name;
     if !is_dns_label(&name) {
         return Err("name: must be a DNS label: lower-case letters, digits and `-`, at most 63 characters".to_owned());
     }
 
-    let unlimited = u64::MAX;
-    let mut options = match limits.max_value_size {
-        Some(_) => TenantOptions::default(),
-        None => TenantOptions::for_default_value_size(defaults),
-    };
-    options.consistency = tenant.consistency;
-    let key_length = size(
-        "limits.maxKeyLength",
-        limits.max_key_length,
-        defaults.max_key_length.into(),
-        1,
-        bounds::LONG_KEY_LENGTH_MAX.into(),
-    )?;
-    let limits = TenantLimits {
-        quota_storage: size("quota.storage", tenant.quota.storage, bounds::QUOTA_STORAGE_DEFAULT, 0, unlimited)?,
-        quota_keys: size("quota.keys", tenant.quota.keys, bounds::QUOTA_KEYS_DEFAULT, 0, unlimited)?,
-        max_key_length: u32::try_from(key_length).map_err(|_| "limits.maxKeyLength: is too large".to_owned())?,
-        max_value_size: size(
-            "limits.maxValueSize",
-            limits.max_value_size,
-            defaults.max_value_size,
-            0,
-            bounds::VALUE_SIZE_MAX,
-        )?,
-        max_metadata_size: size(
-            "limits.maxMetadataSize",
-            limits.max_metadata_size,
-            bounds::METADATA_SIZE_DEFAULT,
-            0,
-            bounds::METADATA_SIZE_MAX,
-        )?,
-        ttl_default_ms: parse_ttl("ttl.default", tenant.ttl.default)?,
-        ttl_max_ms: parse_ttl("ttl.max", tenant.ttl.max)?,
-        access: tenant.access,
-        max_list_length: size(
-            "limits.maxListLength",
-            limits.max_list_length,
-            bounds::LIST_LENGTH_DEFAULT,
-            1,
-            bounds::LIST_LENGTH_MAX,
-        )?,
-        max_feeds: size("limits.maxFeeds", limits.max_feeds, bounds::FEEDS_DEFAULT, 1, bounds::FEEDS_MAX)?,
-        max_batch_size: size(
-            "limits.maxBatchSize",
-            limits.max_batch_size,
-            defaults.max_batch_size,
-            0,
-            bounds::BATCH_BYTES_MAX,
-        )?,
-        max_batch_operations: size(
-            "limits.maxBatchOperations",
-            limits.max_batch_operations,
-            defaults.max_batch_operations,
-            1,
-            bounds::BATCH_OPERATIONS_MAX as u64,
-        )?,
-        rate_limit: parse_rate_limit(tenant.rate_limit)?,
-        eviction: tenant.eviction,
-    };
-
-    if let (Some(default), Some(max)) = (limits.ttl_default_ms, limits.ttl_max_ms)
-        && default > max
-    {
-        return Err("ttl.default: is longer than ttl.max: shorten it, or raise ttl.max".to_owned());
+    let mut policies = Policies::default();
+    for (name, section) in [
+        ("quota", tenant.quota),
+        ("limits", tenant.limits),
+        ("ttl", tenant.ttl),
+        ("rateLimit", tenant.rate_limit),
+    ] {
+        read_section(name, section, &mut policies.own)?;
     }
+    let mut limits = policies.resolve(defaults).map_err(|error| error.to_string())?;
+    limits.access = tenant.access;
+    limits.eviction = tenant.eviction;
 
     let mut spec = TenantSpec::with_limits(&name, limits);
     spec.access = grants::resolve(&name, &tenant.credentials, tenant.grants, read_file).map_err(|error| error.to_string())?;
     spec.weight = parse_weight(tenant.weight)?;
-    spec.options = options;
+    if !policies.sets_value_size() {
+        spec.options = TenantOptions::for_default_value_size(defaults);
+    }
+    spec.options.consistency = tenant.consistency;
     Ok(spec)
 }
 
@@ -279,44 +202,25 @@ fn parse_weight(raw: Option<Scalar>) -> Result<Weight, String> {
     weight.ok_or_else(|| format!("weight: `{text}` must be {}", Weight::EXPECTED))
 }
 
-fn parse_rate_limit(raw: Rate) -> Result<RateLimit, String> {
-    let requests = |field, raw, default| size(field, raw, default, 1, bounds::REQUESTS_MAX);
-    let requests_per_second = requests("rateLimit.requestsPerSecond", raw.requests_per_second, bounds::REQUESTS_PER_SECOND)?;
-    let bytes_per_second = raw.bytes_per_second.map(|raw| {
-        let min = bounds::BYTES_PER_SECOND_MIN;
-        let max = bounds::BYTES_PER_SECOND_MAX;
-        size("rateLimit.bytesPerSecond", Some(raw), max, min, max)
-    });
-    Ok(RateLimit {
-        requests_per_second,
-        burst: requests("rateLimit.burst", raw.burst, bounds::burst(requests_per_second))?,
-        bytes_per_second: bytes_per_second.transpose()?,
-    })
-}
-
-fn size(field: &str, raw: Option<Scalar>, default: u64, min: u64, max: u64) -> Result<u64, String> {
-    let Some(Scalar(text)) = raw else { return Ok(default) };
-    let value = quantity::parse(&text).map_err(|error| format!("{field}: {error}"))?;
-    if value < min || value > max {
-        return Err(format!("{field}: `{text}` must be between {min} and {max}"));
+/// Adds the fields that have a value to `policy`. Fails if a field is not a limit.
+fn read_section(name: &str, section: Section, policy: &mut Policy) -> Result<(), String> {
+    let paths = LIMITS.iter().map(|limit| limit.split_path());
+    let known: Vec<_> = paths.filter(|(section, _)| *section == name).map(|(_, field)| field).collect();
+    for (field, value) in section {
+        if !known.contains(&field.as_str()) {
+            return Err(format!("{name}: unknown field `{field}`, expected one of {}", known.join(", ")));
+        }
+        policy.extend(value.map(|Scalar(text)| (format!("{name}.{field}"), text)));
     }
-    Ok(value)
-}
-
-fn parse_ttl(field: &str, raw: Option<Scalar>) -> Result<Option<u64>, String> {
-    let Some(Scalar(text)) = raw else { return Ok(None) };
-    let milliseconds = duration::milliseconds(&text).map_err(|error| format!("{field}: {error}"))?;
-    if !(bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS).contains(&milliseconds) {
-        return Err(format!(
-            "{field}: `{text}` must be between 1s and ten years (87600h); leave it out for none"
-        ));
-    }
-    Ok(Some(milliseconds))
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use kvfleet_api::access::{Grant, Holder, Permissions, Rule};
+    use kvfleet_api::{
+        access::{Grant, Holder, Permissions, Rule},
+        tenant::RateLimit,
+    };
 
     use super::*;
 
@@ -334,29 +238,12 @@ mod tests {
     }
 
     #[test]
-    fn every_field_is_read() {
-        let text = "tenants:\n- name: acme\n  quota: {storage: 4Mi, keys: 100}\n  limits: {maxKeyLength: 32, maxValueSize: 16Ki, maxMetadataSize: 0, \
-                    maxBatchSize: 8Mi, maxBatchOperations: 7, maxListLength: 8, maxFeeds: 9}\n  ttl: {default: 24h, max: 720h}\n  \
-                    rateLimit: {requestsPerSecond: 5, burst: 9, bytesPerSecond: 1Mi}\n  access: ReadOnly\n  eviction: LeastRecentlyUsed\n";
+    fn access_and_eviction_are_read_and_empty_fields_are_omitted() {
+        let text = "tenants:\n- name: acme\n  quota:\n  limits: {maxFeeds: null}\n  access: ReadOnly\n  eviction: LeastRecentlyUsed\n";
         let expected = TenantLimits {
-            quota_storage: 4 << 20,
-            quota_keys: 100,
-            max_key_length: 32,
-            max_value_size: 16 << 10,
-            max_metadata_size: 0,
-            ttl_default_ms: Some(86_400_000),
-            ttl_max_ms: Some(2_592_000_000),
             access: Access::ReadOnly,
-            max_batch_size: 8 << 20,
-            max_batch_operations: 7,
-            max_list_length: 8,
-            max_feeds: 9,
-            rate_limit: RateLimit {
-                requests_per_second: 5,
-                burst: 9,
-                bytes_per_second: Some(1 << 20),
-            },
             eviction: Eviction::LeastRecentlyUsed,
+            ..TenantLimits::default()
         };
         assert_eq!(parse(text).expect("good")[0].config.limits, expected);
     }

@@ -35,8 +35,6 @@ struct ClusterSummary {
     uid: Option<String>,
     /// Without the pins, which do not affect a placed Tenant until it has moved.
     tenancy: Option<Tenancy>,
-    /// `tenancy` does not show whether its default `maxValueSize` is explicit, which decides the options of a Tenant.
-    sets_value_size: bool,
     is_paused: bool,
     is_below_floor: bool,
     is_hibernated: bool,
@@ -130,9 +128,8 @@ impl ClusterSummary {
             uid: cluster.and_then(ResourceExt::uid),
             tenancy: cluster.map(|cluster| Tenancy {
                 placement: Vec::new(),
-                ..crate::tenant::validate::resolve::tenancy(cluster)
+                ..cluster.spec.tenancy.clone()
             }),
-            sets_value_size: cluster.is_some_and(|cluster| cluster.spec.tenancy.defaults.limits.max_value_size.is_some()),
             is_paused: cluster.is_some_and(|cluster| cluster.spec.maintenance.paused),
             is_below_floor: cluster.is_some_and(floor::is_below),
             is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),

@@ -1,99 +1,37 @@
 //! Computes the QuotaPressure condition, which does not affect Ready.
 //!
-//! A write is refused as soon as it does not fit, so the storage thresholds also depend on the size of the tenant's writes. The message has
-//! no usage, so it does not change with traffic.
+//! [`QuotaUse`] has the thresholds. The message has no usage, so it does not change with traffic.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{ResourceExt, runtime::events::EventType};
-use kvfleet_api::tenant as api;
+use kvfleet_api::tenant::{
+    self as api,
+    policy::{Pressure, QuotaUse},
+};
 use kvfleet_crds::{
     Tenant, TenantStatus,
     conditions::{ConditionType, Observation, Reason, find},
-    quantity::Quantity,
 };
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Level {
-    Normal,
-    Near,
-    Reached,
+/// Returns the words by which a message names a quota.
+fn name(quota: &QuotaUse) -> String {
+    format!("spec.{} ({})", quota.path, quota.unit.format(quota.limit))
 }
 
-/// One of the two quotas, with the free amounts at or below which each level begins.
-struct Quota {
-    field: &'static str,
-    limit: u64,
-    /// The limit as status shows it.
-    text: String,
-    used: u64,
-    near_at: u64,
-    reached_at: u64,
+/// A reported level ends only when another 5% of the quota is free, or when the quota changes.
+fn level(quota: &QuotaUse, reported: Option<&Condition>) -> Pressure {
+    let previous = reported
+        .filter(|condition| condition.message.contains(&name(quota)))
+        .map_or(Pressure::Normal, level_of);
+    let lasting = quota.pressure(quota.limit / 20).min(previous);
+    quota.pressure(0).max(lasting)
 }
 
-impl Quota {
-    /// It is reached at 99%, or when a record of the average size does not fit. It is near at 90%, or from 75% if the largest allowed write
-    /// does not fit.
-    fn storage(stored: &api::TenantReport) -> Self {
-        let limits = &stored.config.limits;
-        let limit = limits.quota_storage;
-        // A paged collection is one key of any size, but it grows by smaller writes.
-        let average_record = (stored.usage.storage / stored.usage.keys.max(1)).min(limits.max_value_size);
-        let largest_write = limits.max_batch_size.max(limits.max_value_size);
-
-        Quota {
-            field: "spec.quota.storage",
-            limit,
-            text: Quantity::from(limit).as_str().to_owned(),
-            used: stored.usage.storage,
-            near_at: largest_write.clamp(limit / 10, limit / 4),
-            reached_at: average_record.saturating_sub(1).max(limit / 100),
-        }
-    }
-
-    /// It is reached at 99%, and near at 90%.
-    fn keys(stored: &api::TenantReport) -> Self {
-        let limit = stored.config.limits.quota_keys;
-        Quota {
-            field: "spec.quota.keys",
-            limit,
-            text: limit.to_string(),
-            used: stored.usage.keys,
-            near_at: limit / 10,
-            reached_at: limit / 100,
-        }
-    }
-
-    /// The words by which a message names this quota.
-    fn name(&self) -> String {
-        format!("{} ({})", self.field, self.text)
-    }
-
-    /// A reported level ends only when another 5% of the quota is free, or when the quota changes.
-    fn level(&self, reported: Option<&Condition>) -> Level {
-        let previous = reported
-            .filter(|condition| condition.message.contains(&self.name()))
-            .map_or(Level::Normal, level_of);
-        let free = self.limit.saturating_sub(self.used);
-        let is_at = |level: Level, threshold: u64| {
-            let hysteresis = if previous >= level { self.limit / 20 } else { 0 };
-            self.used > 0 && free <= threshold.saturating_add(hysteresis)
-        };
-
-        if is_at(Level::Reached, self.reached_at) {
-            Level::Reached
-        } else if is_at(Level::Near, self.near_at) {
-            Level::Near
-        } else {
-            Level::Normal
-        }
-    }
-}
-
-fn level_of(condition: &Condition) -> Level {
+fn level_of(condition: &Condition) -> Pressure {
     if condition.reason == Reason::QUOTA_REACHED.as_str() {
-        Level::Reached
+        Pressure::Reached
     } else {
-        Level::Near
+        Pressure::Near
     }
 }
 
@@ -104,23 +42,19 @@ pub fn reported(status: &TenantStatus) -> Option<&Condition> {
 
 /// Returns the condition for the stored usage. A cache never has it, because it evicts records at its quota.
 pub fn observation(tenant: &Tenant, stored: &api::TenantReport) -> Option<Observation> {
-    if stored.config.limits.evicts() {
-        return None;
-    }
-
+    let quotas = QuotaUse::of(&stored.config.limits, stored.usage)?;
     let previous = tenant.status.as_ref().and_then(reported);
-    let quotas = [Quota::storage(stored), Quota::keys(stored)];
-    let level = quotas.iter().map(|quota| quota.level(previous)).max()?;
-    let affected = quotas.iter().filter(|quota| quota.level(previous) == level);
-    let names = affected.map(Quota::name).collect::<Vec<_>>().join(" and ");
+    let highest = quotas.iter().map(|quota| level(quota, previous)).max()?;
+    let affected = quotas.iter().filter(|quota| level(quota, previous) == highest);
+    let names = affected.map(name).collect::<Vec<_>>().join(" and ");
 
-    let (reason, state) = match level {
-        Level::Normal => return None,
-        Level::Near => (
+    let (reason, state) = match highest {
+        Pressure::Normal => return None,
+        Pressure::Near => (
             Reason::NEAR_QUOTA,
             format!("is near {names}, and a write that does not fit is refused"),
         ),
-        Level::Reached => (
+        Pressure::Reached => (
             Reason::QUOTA_REACHED,
             format!("has reached {names}, so writes that add to it may be refused"),
         ),
@@ -137,8 +71,8 @@ pub fn observation(tenant: &Tenant, stored: &api::TenantReport) -> Option<Observ
 pub fn unchanged(status: &TenantStatus) -> Option<Observation> {
     let condition = reported(status)?;
     let reason = match level_of(condition) {
-        Level::Reached => Reason::QUOTA_REACHED,
-        Level::Near | Level::Normal => Reason::NEAR_QUOTA,
+        Pressure::Reached => Reason::QUOTA_REACHED,
+        Pressure::Near | Pressure::Normal => Reason::NEAR_QUOTA,
     };
     Some(Observation::new(
         ConditionType::QUOTA_PRESSURE,
@@ -150,7 +84,7 @@ pub fn unchanged(status: &TenantStatus) -> Option<Observation> {
 
 /// Returns an event if the pressure has begun or risen.
 pub fn event(old: &TenantStatus, new: &TenantStatus) -> Option<(EventType, String, String)> {
-    let before = reported(old).map_or(Level::Normal, level_of);
+    let before = reported(old).map_or(Pressure::Normal, level_of);
     let risen = reported(new).filter(|condition| level_of(condition) > before)?;
     Some((EventType::Warning, risen.reason.clone(), risen.message.clone()))
 }

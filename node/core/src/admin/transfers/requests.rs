@@ -103,7 +103,7 @@ pub(super) fn new_tenant(at: &str, name: &str, settings: TenantSettings) -> Resu
         ..
     } = settings;
 
-    tenants::validate(name, &config).map_err(|Failure(problem)| {
+    tenants::validate(name, &config, Some(&config.limits)).map_err(|Failure(problem)| {
         let pointer = format!("{at}/config{}", problem.pointer.as_deref().unwrap_or_default());
         Failure(problem).pointer(pointer)
     })?;

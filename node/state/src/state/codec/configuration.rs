@@ -1,16 +1,20 @@
 //! Field numbers for the types that `api` defines: tenant configuration, shard settings and their status.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
-    tenant::{Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantState, Weight, bounds},
+    tenant::{
+        Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantState, Weight, policy::LIMITS,
+    },
     usage::Used,
 };
 use prost::encoding::WireType;
 
 use super::{
-    DecodeError,
-    fields::{Field, Output},
+    DecodeError, Outline,
+    fields::{Field, Message, Output, each_field, present, skip},
     numbered::{message, numbers},
 };
 
@@ -24,22 +28,81 @@ message!(TenantConfig {
     7 = previous_credential_issued_at,
 });
 
-message!(TenantLimits {
-    1 = quota_storage,
-    2 = quota_keys,
-    3 = max_key_length,
-    4 = max_value_size,
-    5 = max_metadata_size,
-    6 = ttl_default_ms,
-    7 = ttl_max_ms,
-    8 = access,
-    9 = max_list_length or bounds::LIST_LENGTH_DEFAULT,
-    10 = max_batch_size or bounds::BATCH_BYTES,
-    11 = max_batch_operations or bounds::BATCH_OPERATIONS as u64,
-    12 = rate_limit or RateLimit::DEFAULT_0_2,
-    13 = eviction or Eviction::Reject,
-    14 = max_feeds or bounds::FEEDS_DEFAULT,
-});
+/// The field numbers of [`TenantLimits`] that are not rows of [`LIMITS`].
+const ACCESS: u32 = 8;
+const RATE_LIMIT: u32 = 12;
+const EVICTION: u32 = 13;
+
+/// Returns the value that each absent field stands for. These values decide the bytes of a row, and so the digest. They must never change,
+/// even if a default does.
+fn omitted_limits() -> TenantLimits {
+    TenantLimits {
+        quota_storage: 0,
+        quota_keys: 0,
+        max_key_length: 0,
+        max_value_size: 0,
+        max_metadata_size: 0,
+        max_list_length: 10_000,
+        max_batch_size: 4 << 20,
+        max_batch_operations: 1_000,
+        rate_limit: RateLimit::DEFAULT_0_2,
+        eviction: Eviction::Reject,
+        max_feeds: 100,
+        // The optional limits, which are all `None`.
+        ..TenantLimits::default()
+    }
+}
+
+impl Message for TenantLimits {
+    fn put_body(&self, output: &mut Output) {
+        let omitted = omitted_limits();
+        let put_rows = |numbers: Range<u32>, output: &mut Output| {
+            for limit in LIMITS.iter().filter(|limit| (limit.get)(self) != (limit.get)(&omitted)) {
+                if let Some(number) = limit.stored.filter(|number| numbers.contains(number)) {
+                    (limit.get)(self).put(number, output);
+                }
+            }
+        };
+
+        // Fields are written in number order.
+        put_rows(1..ACCESS, output);
+        self.access.put(ACCESS, output);
+        put_rows(ACCESS..RATE_LIMIT, output);
+        if self.rate_limit != omitted.rate_limit {
+            self.rate_limit.put(RATE_LIMIT, output);
+        }
+        if self.eviction != omitted.eviction {
+            self.eviction.put(EVICTION, output);
+        }
+        put_rows(EVICTION..u32::MAX, output);
+    }
+
+    fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError> {
+        let mut limits = omitted_limits();
+        let mut access = None;
+        each_field(bytes, left, |number, wire, bytes| {
+            match number {
+                ACCESS => access = Some(Field::take(wire, bytes)?),
+                RATE_LIMIT => limits.rate_limit = Field::take(wire, bytes)?,
+                EVICTION => limits.eviction = Field::take(wire, bytes)?,
+                // The range is not checked, because it applies only to input.
+                _ if let Some(limit) = LIMITS.iter().find(|limit| limit.stored == Some(number)) => {
+                    (limit.set)(&mut limits, u64::take(wire, bytes)?);
+                }
+                _ => skip(number, wire, bytes)?,
+            }
+            Ok(())
+        })?;
+        limits.access = present("access", access)?;
+        Ok(limits)
+    }
+
+    fn outline(&self) -> Outline {
+        let rows = LIMITS.iter().map(|limit| (limit.path, (limit.get)(self).outline()));
+        let others = [("access", self.access.outline()), ("eviction", self.eviction.outline())];
+        Outline::Fields(rows.chain(others).collect())
+    }
+}
 
 message!(RateLimit {
     1 = requests_per_second,
@@ -60,6 +123,10 @@ impl Field for Weight {
         let value = u64::take(wire, bytes)?;
         Weight::new(value).ok_or(DecodeError::InvalidValue { field: "weight", value })
     }
+
+    fn outline(&self) -> Outline {
+        self.get().outline()
+    }
 }
 
 /// The fields of [`TenantOptions`]. That type is not exhaustive, so `message!` cannot encode it.
@@ -74,17 +141,22 @@ message!(StoredOptions {
     2 = leader_reads,
 });
 
+impl From<&TenantOptions> for StoredOptions {
+    fn from(options: &TenantOptions) -> Self {
+        StoredOptions {
+            raised_value_size: options.raised_value_size,
+            leader_reads: options.consistency == DefaultConsistency::Leader,
+        }
+    }
+}
+
 impl Field for TenantOptions {
     fn missing() -> Option<Self> {
         Some(TenantOptions::default())
     }
 
     fn put(&self, number: u32, output: &mut Output) {
-        let stored = StoredOptions {
-            raised_value_size: self.raised_value_size,
-            leader_reads: self.consistency == DefaultConsistency::Leader,
-        };
-        stored.put(number, output);
+        StoredOptions::from(self).put(number, output);
     }
 
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
@@ -95,6 +167,10 @@ impl Field for TenantOptions {
             options.consistency = DefaultConsistency::Leader;
         }
         Ok(options)
+    }
+
+    fn outline(&self) -> Outline {
+        Field::outline(&StoredOptions::from(self))
     }
 }
 

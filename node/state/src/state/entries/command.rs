@@ -145,11 +145,13 @@ pub enum Command {
 impl Command {
     /// Returns the required feature level. Below it a member may not support the command, so it must not be proposed.
     pub fn level(&self) -> Level {
+        let level_of = |config: &TenantConfig| Level(config.limits.level()).max(Level::FLOOR);
         match self {
+            Command::PutTenant { config, .. } | Command::PutTenantAccess { config, .. } => level_of(config),
+            Command::Transfer(command) => command.new_tenants().into_iter().map(level_of).max().unwrap_or(Level::FLOOR),
             Command::Write(_)
             | Command::Sweep { .. }
             | Command::Reap { .. }
-            | Command::PutTenant { .. }
             | Command::ReleaseTenant { .. }
             | Command::DeleteTenant { .. }
             | Command::PutSettings(_)
@@ -160,10 +162,8 @@ impl Command {
             | Command::ReapRange { .. }
             | Command::ReapTombstones { .. }
             | Command::Converted(_)
-            | Command::PutTenantAccess { .. }
             | Command::Account(_)
             | Command::SweepAccounts { .. }
-            | Command::Transfer(_)
             | Command::ReapPages { .. }
             | Command::CorrectDigest { .. }
             | Command::LongWrite { .. }

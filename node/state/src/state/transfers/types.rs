@@ -109,6 +109,15 @@ impl TransferCommand {
             _ => None,
         }
     }
+
+    /// Returns the configurations of the tenants that this command creates, or stores for a promotion.
+    pub(crate) fn new_tenants(&self) -> Vec<&TenantConfig> {
+        match self {
+            Self::Commit(commit) if let Target::Missing(tenant) = &commit.target => vec![&tenant.config],
+            Self::Seal { seals, .. } => seals.iter().flat_map(|seal| &seal.settings).map(|tenant| &tenant.config).collect(),
+            _ => Vec::new(),
+        }
+    }
 }
 
 choice!("transfer command", TransferCommand {

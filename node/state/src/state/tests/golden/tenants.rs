@@ -1,11 +1,55 @@
-//! Golden tests for a tenant's weight, options and notifications, and for a grant that requires several claims. The other golden files
-//! show that the defaults add no bytes.
+//! Golden tests for a tenant's limits, weight, options and notifications, and for a grant that requires several claims. The other golden
+//! files show that the defaults add no bytes.
 
 use kvfleet_api::access::{Grant, Holder, Permissions, RequiredClaim, TenantAccess};
-use kvfleet_api::tenant::TenantRequest;
+use kvfleet_api::tenant::{TenantRequest, policy::LIMITS};
 
 use super::*;
 use crate::state::transfers::{NewTenant, Target, samples};
+
+#[test]
+fn encoding_of_each_limit_is_stable() {
+    let numbers = LIMITS.iter().filter_map(|limit| limit.stored);
+    assert!(
+        numbers.is_sorted_by(|a, b| a < b),
+        "give a new row the next number, at the end of the table"
+    );
+
+    let encoded = LIMITS.iter().map(|limit| {
+        let mut limits = TenantLimits::default();
+        (limit.set)(&mut limits, limit.range.end() - 1);
+        let bytes = crate::state::codec::fields::encode(&limits);
+        assert_eq!(
+            crate::state::codec::fields::decode::<TenantLimits>("limits", &bytes).unwrap(),
+            limits
+        );
+        (limit.path, bytes)
+    });
+    assert_golden("limits.txt", encoded);
+}
+
+#[test]
+fn every_command_that_carries_a_limit_needs_its_level() {
+    for limit in LIMITS {
+        assert!(Level(limit.level) <= Level::NEWEST, "raise Level::NEWEST for {}", limit.path);
+        let mut config = config("uid", TenantLimits::default());
+        (limit.set)(&mut config.limits, *limit.range.end());
+        let tenant = NewTenant {
+            config: config.clone(),
+            access: Default::default(),
+            users: Vec::new(),
+            weight: Weight::DEFAULT,
+        };
+        let seal = samples::seal_stage(samples::stage_seal(TenantId(1), None, 1, Some(tenant.clone())));
+        let commit = samples::commit(samples::name("t", "acme"), TenantId(1), 9, Target::Missing(Box::new(tenant)));
+        for command in [Command::put_tenant("acme".to_owned(), config.clone().into()), seal, commit] {
+            assert_eq!(command.level(), Level(limit.level).max(Level::FLOOR), "{}", limit.path);
+            if let Command::Transfer(transfer) = &command {
+                assert_eq!(transfer.new_tenants(), [&config]);
+            }
+        }
+    }
+}
 
 #[test]
 fn weight_encoding_is_stable() {

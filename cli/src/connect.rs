@@ -10,13 +10,14 @@ mod members;
 mod names;
 mod options;
 pub mod redis;
+mod requests;
 mod retry;
 mod session;
 mod tenant;
 mod transport;
 mod tunnel;
 
-pub use kvfleet_client::data::raw::send;
+pub use kvfleet_client::data::raw::Effect;
 
 pub use self::{
     admin::{Admin, AdminMember, AdminOptions, AdminReports},
@@ -24,7 +25,7 @@ pub use self::{
     location::cluster_of,
     members::ShardMembers,
     options::{ConnectOptions, Need, read_text},
-    retry::{Effect, parse_response, wait_to_retry},
+    retry::{Attempts, fetch, parse_response, random_id, send},
     tenant::TenantConnection,
     tunnel::{Tunnel, is_ready},
 };

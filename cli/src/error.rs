@@ -1,9 +1,9 @@
 //! The error of a command, and its exit code.
 
-use std::{fmt::Display, io};
+use std::{fmt::Display, io, time::Duration};
 
 use kvfleet_api::{Code, Problem, error::Outcome};
-use kvfleet_client::data;
+use kvfleet_client::data::{self, raw::Failure};
 use serde_json::{Value, json};
 
 pub type Result<T> = std::result::Result<T, Error>;
@@ -62,6 +62,8 @@ pub struct Error {
     pub message: String,
     /// The member's response, if it rejected the request.
     pub problem: Option<Box<Problem>>,
+    /// Set if a request to a tenant has failed.
+    pub failure: Option<Failure>,
 }
 
 impl Error {
@@ -70,6 +72,7 @@ impl Error {
             kind,
             message: message.to_string(),
             problem: None,
+            failure: None,
         }
     }
 
@@ -99,15 +102,20 @@ impl Error {
     }
 
     /// Converts the error of a write, which may have taken effect. The error of a read converts with `?`.
-    pub fn of_write(error: data::Error) -> Self {
-        match error.outcome() {
-            Outcome::Unknown => Error::of_request(&error, Some(ErrorKind::OutcomeUnknown)),
-            _ => Error::of_request(&error, None),
+    pub fn of_write(error: impl Into<Error>) -> Self {
+        let mut error: Error = error.into();
+        if error.failure.is_some_and(|failure| failure.outcome == Outcome::Unknown) {
+            error.kind = ErrorKind::OutcomeUnknown;
+            error
+                .message
+                .push_str("; the write may have taken effect: read before you repeat it");
         }
+        error
     }
 
-    fn of_request(error: &data::Error, kind: Option<ErrorKind>) -> Self {
-        let (class, mut message) = match error {
+    /// Converts the error of a request whose response had this `Retry-After`.
+    pub fn of_request(error: &data::Error, retry_after: Duration) -> Self {
+        let (kind, message) = match error {
             data::Error::Refused(problem) if problem.code == Code::RouteNotFound => (
                 ErrorKind::Other,
                 format!(
@@ -126,12 +134,10 @@ impl Error {
             data::Error::BrokenOff => (ErrorKind::Unavailable, chain(error)),
             data::Error::Transport(error) => describe_transport(error),
         };
-        if kind == Some(ErrorKind::OutcomeUnknown) {
-            message.push_str("; the write may have taken effect: read before you repeat it");
-        }
         Error {
-            kind: kind.unwrap_or(class),
+            kind,
             message,
+            failure: Some(Failure::new(error, retry_after)),
             problem: match error {
                 data::Error::Refused(problem) => Some(problem.clone()),
                 _ => None,
@@ -188,7 +194,13 @@ impl Error {
 
 impl From<data::Error> for Error {
     fn from(error: data::Error) -> Self {
-        Error::of_request(&error, None)
+        Error::of_request(&error, Duration::ZERO)
+    }
+}
+
+impl From<reqwest::Error> for Error {
+    fn from(error: reqwest::Error) -> Self {
+        data::Error::from(error).into()
     }
 }
 

@@ -47,5 +47,12 @@ proves: a record that the Rust client copies keeps its timestamp
 file: clients/rust/src/data/scan.rs
 find: "timestamp: wire.timestamp,"
 replace: "timestamp: wire.timestamp.filter(String::is_empty),"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, conformance, --, "results::record_from_an_export"]
+---
+name: any-refusal-settles-an-unknown-outcome
+proves: a refusal that may precede the lookup of the idempotency key does not show that an earlier attempt had no effect
+file: clients/rust/src/data/retry.rs
+find: VERDICTS.contains(&problem.code)
+replace: "!problem.retryable"
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::retry"]

@@ -6,7 +6,6 @@ use kvfleet_api::{
     account::{Login, Secret},
     path,
 };
-use kvfleet_client::data;
 use reqwest::Method;
 use serde_json::json;
 
@@ -63,7 +62,7 @@ fn ask_for_name() -> Result<String> {
 pub(super) async fn start_session(tenant: &TenantConnection, name: &str, user: &str, password: Secret) -> Result<()> {
     let request = tenant.anonymous_request(Method::POST, path::LOGIN);
     let response = send(request.json(&Login::new(name, user, password))).await?;
-    tenant.save_session(response.json().await.map_err(data::Error::from)?).await
+    tenant.save_session(response.json().await?).await
 }
 
 pub async fn logout(tenant: &TenantConnection, output: Output) -> Result<()> {

@@ -9,10 +9,11 @@ use bytes::Bytes;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kvfleet_api::{
+    access::bounds::REFRESH_RETRY,
     account::{self, SessionTokens},
     path,
 };
-use kvfleet_client::data::{self, Client, raw::send};
+use kvfleet_client::data::{Client, raw::Effect};
 use kvfleet_crds::Tenant;
 use reqwest::{Method, RequestBuilder, Url};
 use tokio::sync::{Mutex, OnceCell};
@@ -21,6 +22,7 @@ use super::{
     kubernetes::Kubernetes,
     location::{Location, Traffic, cluster_of, not_provisioned, parse_endpoint, secret_text},
     options::{ConnectOptions, GivenToken, NO_TIMEOUT, Need, retry_timeout},
+    retry::{Attempts, fetch, send},
     session::SessionFiles,
     tunnel::Tunnel,
 };
@@ -298,8 +300,7 @@ impl TenantConnection {
     /// Returns the body of one GET, without retries.
     pub(super) async fn read_from(&self, member: &MemberConnection, resource: &str) -> Result<Bytes> {
         let request = member.http.get(format!("{}/{resource}", member.url));
-        let response = send(request.bearer_auth(self.0.token().await?)).await?;
-        Ok(response.bytes().await.map_err(data::Error::from)?)
+        fetch(request.bearer_auth(self.0.token().await?)).await
     }
 
     /// Builds a request without a token for an absolute path, such as [`path::LOGIN`].
@@ -358,8 +359,10 @@ impl Connection {
             Credential::Session(session) => {
                 let session = session.clone();
                 let request = self.anonymous_request(Method::POST, path::REFRESH);
+                let timeout = retry_timeout(self.timeout);
+                let exchange = move |token: account::Secret| refresh(request.bearer_auth(token.expose()), timeout);
                 // In a task, because a refresh that is cancelled halfway would lose the session.
-                let token = tokio::spawn(async move { session.access_token(|token| refresh(request.bearer_auth(token.expose()))).await });
+                let token = tokio::spawn(async move { session.access_token(exchange).await });
                 Ok(token.await.map_err(Error::other)??.expose().to_owned())
             }
         }
@@ -383,16 +386,14 @@ impl SecretToken {
 }
 
 /// Exchanges a refresh token. If the response is lost, the server accepts the same token again for a short time.
-async fn refresh(request: RequestBuilder) -> Result<SessionTokens> {
-    let exchange = async |request| Ok::<_, data::Error>(send(request).await?.json().await?);
-    for _ in 0..2 {
-        let Some(attempt) = request.try_clone() else { break };
-        match exchange(attempt).await {
-            Err(error) if error.is_retryable() => tokio::time::sleep(Duration::from_millis(500)).await,
-            result => return Ok(result?),
-        }
-    }
-    Ok(exchange(request).await?)
+async fn refresh(request: RequestBuilder, timeout: Duration) -> Result<SessionTokens> {
+    let exchange = || {
+        let request = request.try_clone().ok_or_else(|| Error::other("cannot build the request"));
+        async move { Ok(send(request?).await?.json().await?) }
+    };
+    // The extra second lets a retry follow an attempt that has timed out.
+    let timeout = (timeout + Duration::from_secs(1)).min(Duration::from_secs(REFRESH_RETRY));
+    Attempts::new(Effect::Read, timeout).run(exchange).await
 }
 
 /// Keeps the token file current while the connection exists. A request reports any error.

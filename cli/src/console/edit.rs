@@ -112,8 +112,8 @@ pub async fn perform(data: &Data, request: EditRequest) -> Result<Reply> {
     }
 }
 
-fn is_conflict(error: &data::Error) -> bool {
-    matches!(error, data::Error::Refused(problem) if problem.code == Code::PreconditionFailed)
+fn is_conflict(error: &Error) -> bool {
+    error.has_code(Code::PreconditionFailed)
 }
 
 fn entity_tag(revision: &str) -> Result<String> {
@@ -158,7 +158,7 @@ impl Editor<'_> {
     async fn read(&self, method: Method) -> Result<Stored> {
         let (connection, _) = self.connect().await?;
         let request = connection.request(method, "keys").await?.query(&[("key", self.key()?)]);
-        let response = send(request).await.map_err(|error| match Error::from(error) {
+        let response = send(request).await.map_err(|error| match error {
             error if error.is_missing_key() => Error::not_found("the key has been deleted or has expired; nothing was written"),
             error => error,
         })?;
@@ -170,7 +170,7 @@ impl Editor<'_> {
         let kind = kind.to_owned();
         let expires_at = text(header::EXPIRES).map(str::to_owned);
         let length = text("content-length").and_then(|length| length.parse().ok());
-        let value = response.bytes().await.map_err(data::Error::from)?;
+        let value = response.bytes().await?;
         Ok(Stored {
             size: length.unwrap_or(value.len() as u64),
             value,

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use kvfleet_api::usage::Usage;
-use kvfleet_client::data::{ScanOptions, raw::Backoff};
+use kvfleet_client::data::ScanOptions;
 use serde_json::json;
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
     write::CONFLICT,
 };
 use crate::{
-    connect::TenantConnection,
+    connect::{Effect, TenantConnection},
     error::{Error, ErrorKind, Result},
     output::{bytes, count},
     sized_record::{SizedRecord, SizedRecords},
@@ -88,17 +88,16 @@ impl<'a> Check<'a> {
         let mut existing = HashMap::new();
         let mut keys: Vec<_> = batch.records.iter().map(|(_, record)| record.key.clone()).collect();
         while self.usage.keys.used > 0 && self.sees_existing && !keys.is_empty() {
-            let request = Request::repeatable("batch/get", json!({"keys": keys}).to_string());
+            let request = Request::new(Effect::Read, "batch/get", json!({"keys": keys}).to_string())?;
             // With a limit, the member lists the keys that do not fit instead of failing.
             let request = request.with_parameter("max_bytes", "1048576");
-            match request.send(self.connection, &mut Backoff::new(self.retry_timeout)).await {
+            match request.send(self.connection, self.retry_timeout).await {
                 Ok(SizedRecords { items, left }) if left.len() < keys.len() => {
                     existing.extend(items.iter().map(|item| (item.record.key.clone(), size(item))));
                     keys = left;
                 }
                 Ok(_) => return Err(Error::other("the member returned none of the requested keys")),
                 Err(error) if error.kind == ErrorKind::Denied => self.sees_existing = false,
-                Err(error) if error.kind == ErrorKind::OutcomeUnknown => return Err(Error::unavailable(error)),
                 Err(error) => return Err(error),
             }
         }

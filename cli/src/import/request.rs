@@ -1,34 +1,21 @@
 //! Sends a request of an import, and repeats it while the tenant is unavailable.
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use std::time::Duration;
+
 use bytes::Bytes;
-use kvfleet_api::{Code, error::Outcome, header};
-use kvfleet_client::data::{self, raw::Backoff};
+use kvfleet_api::header;
+use kvfleet_client::data;
 use reqwest::{Method, RequestBuilder, header::CONTENT_TYPE};
-use ring::rand::SystemRandom;
 use serde::de::DeserializeOwned;
 
 use crate::{
-    connect::{TenantConnection, send},
-    error::{Error, ErrorKind},
+    connect::{Attempts, Effect, TenantConnection, random_id, send},
+    error::{Error, Result},
 };
-
-/// Sleeps before the next attempt. Returns false if no time is left for one, or on Ctrl-C.
-pub async fn wait(backoff: &mut Backoff) -> bool {
-    tokio::select! {
-        biased;
-        may_retry = backoff.wait() => may_retry,
-        _ = tokio::signal::ctrl_c() => false,
-    }
-}
-
-pub fn random_id() -> Result<String, Error> {
-    let random = ring::rand::generate::<[u8; 16]>(&SystemRandom::new()).map_err(|_| Error::other("the system has no random source"))?;
-    Ok(URL_SAFE_NO_PAD.encode(random.expose()))
-}
 
 /// A POST with a JSON body.
 pub struct Request {
+    effect: Effect,
     resource: &'static str,
     query: Vec<(&'static str, String)>,
     body: Bytes,
@@ -36,21 +23,14 @@ pub struct Request {
 }
 
 impl Request {
-    /// Creates a request that has the same effect if it is applied twice.
-    pub fn repeatable(resource: &'static str, body: String) -> Self {
-        Request {
+    /// A request with [`Effect::Idempotent`] gets a new idempotency key.
+    pub fn new(effect: Effect, resource: &'static str, body: String) -> Result<Self> {
+        Ok(Request {
+            effect,
             resource,
             query: Vec::new(),
             body: body.into(),
-            idempotency_key: None,
-        }
-    }
-
-    /// Creates a request that is applied once, and whose retries get the first response.
-    pub fn once(resource: &'static str, body: String) -> Result<Self, Error> {
-        Ok(Request {
-            idempotency_key: Some(random_id()?),
-            ..Request::repeatable(resource, body)
+            idempotency_key: (effect == Effect::Idempotent).then(random_id).transpose()?,
         })
     }
 
@@ -59,32 +39,15 @@ impl Request {
         self
     }
 
-    /// Fails with [`ErrorKind::OutcomeUnknown`] if any attempt may have been applied.
-    pub async fn send<T: DeserializeOwned>(&self, connection: &TenantConnection, backoff: &mut Backoff) -> Result<T, Error> {
-        let mut may_be_applied = false;
-        loop {
-            // Built for each attempt, to get a current token.
-            let (is_retryable, mut error) = match connection.request(Method::POST, self.resource).await {
-                Err(error) => (error.kind == ErrorKind::Unavailable, error),
-                Ok(request) => match self.attempt(request).await {
-                    Ok(response) => return Ok(response),
-                    Err(error) if is_verdict(&error) => return Err(error.into()),
-                    Err(error) => {
-                        may_be_applied |= error.outcome() == Outcome::Unknown;
-                        (error.is_retryable(), error.into())
-                    }
-                },
-            };
-            if !is_retryable || !wait(backoff).await {
-                if may_be_applied {
-                    error.kind = ErrorKind::OutcomeUnknown;
-                }
-                return Err(error);
-            }
-        }
+    /// Retries for `timeout`, or until Ctrl-C. Fails with an unknown outcome if any attempt may have been applied.
+    pub async fn send<T: DeserializeOwned>(&self, connection: &TenantConnection, timeout: Duration) -> Result<T> {
+        let attempts = Attempts::new(self.effect, timeout).interruptible();
+        // The retries may outlast `--request-timeout`, so each attempt gets all of it.
+        let attempt = |request: RequestBuilder| self.attempt(request.timeout(connection.request_timeout()));
+        connection.retry(attempts, Method::POST, self.resource, attempt).await
     }
 
-    async fn attempt<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, data::Error> {
+    async fn attempt<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T> {
         let mut request = request
             .query(&self.query)
             .header(CONTENT_TYPE, "application/json")
@@ -97,15 +60,9 @@ impl Request {
         let body = response.bytes().await?;
         // A create has no response body.
         let json: &[u8] = if body.is_empty() { b"null" } else { &body };
-        serde_json::from_slice(json).map_err(|error| data::Error::Unexpected {
-            status,
-            body: error.to_string(),
+        serde_json::from_slice(json).map_err(|error| {
+            let body = error.to_string();
+            Error::from(data::Error::Unexpected { status, body })
         })
     }
-}
-
-/// Whether the member rejected the write after it had looked up the idempotency key, which shows that no earlier attempt was applied.
-fn is_verdict(error: &data::Error) -> bool {
-    use Code::{KeyCountExceeded, KeyExists, StaleTimestamp, StorageQuotaExceeded};
-    matches!(error, data::Error::Refused(problem) if [KeyExists, StaleTimestamp, KeyCountExceeded, StorageQuotaExceeded].contains(&problem.code))
 }

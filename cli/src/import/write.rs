@@ -9,18 +9,18 @@ use kvfleet_api::{
     Code,
     batch::{BatchResponse, OperationResult},
 };
-use kvfleet_client::data::{Imported, raw::Backoff};
+use kvfleet_client::data::Imported;
 use serde::de::IgnoredAny;
 
 use super::{
     record::{Invalid, Omission, OnConflict, OnInvalid, Position, Skip},
     report::Report,
-    request::{Request, random_id, wait},
+    request::Request,
     rules::Encoded,
     sink::{Batch, PartLine},
 };
 use crate::{
-    connect::TenantConnection,
+    connect::{Attempts, Effect, TenantConnection, random_id},
     error::{Error, ErrorKind, Result},
 };
 
@@ -69,12 +69,13 @@ impl<'a> Writer<'a> {
 
     pub async fn batch(&mut self, mut batch: Batch, report: &mut Report) -> Result<()> {
         let last = batch.records.last().map(|(position, _)| *position);
-        let mut backoff = Backoff::new(self.retry_timeout);
+        // A round repeats only records that were not applied.
+        let mut rounds = Attempts::new(Effect::Read, self.retry_timeout).interruptible();
         // Each round settles a record or uses up retry time.
         while let Some((first, _)) = batch.records.first() {
             let first = *first;
             let sent = batch.records.len();
-            let outcomes = self.send(&batch, &mut backoff).await.map_err(|error| {
+            let outcomes = self.send(&batch, rounds.remaining()).await.map_err(|error| {
                 if error.kind == ErrorKind::OutcomeUnknown {
                     report.add_unknown(sent as u64);
                 }
@@ -99,8 +100,8 @@ impl<'a> Writer<'a> {
             }
             match (stop, transient) {
                 (Some(error), _) => return Err(error),
-                (None, Some(error)) if !wait(&mut backoff).await => return Err(error),
-                _ => {}
+                (None, Some(error)) => rounds.wait(error).await?,
+                (None, None) => {}
             }
         }
         self.done = last.or(self.done);
@@ -118,10 +119,7 @@ impl<'a> Writer<'a> {
         if self.upload_outcome.is_some() {
             return Ok(());
         }
-        let sent = self
-            .upload_request(json)
-            .send(self.connection, &mut Backoff::new(self.retry_timeout))
-            .await;
+        let sent = self.upload_request(json)?.send(self.connection, self.retry_timeout).await;
         let mut error = match sent {
             Ok(IgnoredAny) => return Ok(()),
             Err(error) => error,
@@ -137,16 +135,15 @@ impl<'a> Writer<'a> {
         Err(error.context(format_args!("stopped at {position}")))
     }
 
-    fn upload_request(&self, line: String) -> Request {
+    fn upload_request(&self, line: String) -> Result<Request> {
         // With `skip`, the response would not say why a record was skipped.
         let on_conflict = if self.on_conflict == OnConflict::Overwrite {
             "overwrite"
         } else {
             "fail"
         };
-        Request::repeatable("import", line)
-            .with_parameter("upload", &self.upload_id)
-            .with_parameter("on_conflict", on_conflict)
+        let request = Request::new(Effect::Repeatable, "import", line)?.with_parameter("upload", &self.upload_id);
+        Ok(request.with_parameter("on_conflict", on_conflict))
     }
 
     /// Reports a record that the member rejected. Fails if the import must stop.
@@ -172,10 +169,10 @@ impl<'a> Writer<'a> {
     }
 
     /// Returns one outcome for each record.
-    async fn send(&self, batch: &Batch, backoff: &mut Backoff) -> Result<Vec<Outcome>> {
+    async fn send(&self, batch: &Batch, timeout: Duration) -> Result<Vec<Outcome>> {
         let result = match batch.records.as_slice() {
-            [(_, record)] if batch.is_oversized => self.send_alone(record, backoff).await.map(|outcome| vec![outcome]),
-            records => self.send_together(records, backoff).await,
+            [(_, record)] if batch.is_oversized => self.send_alone(record, timeout).await.map(|outcome| vec![outcome]),
+            records => self.send_together(records, timeout).await,
         };
         let error = match result {
             Err(error) if error.kind != ErrorKind::OutcomeUnknown => error,
@@ -197,7 +194,7 @@ impl<'a> Writer<'a> {
         Ok((0..batch.records.len()).map(outcome).collect())
     }
 
-    async fn send_together(&self, records: &[Pending], backoff: &mut Backoff) -> Result<Vec<Outcome>> {
+    async fn send_together(&self, records: &[Pending], timeout: Duration) -> Result<Vec<Outcome>> {
         let op = if self.on_conflict == OnConflict::Overwrite {
             "put"
         } else {
@@ -207,7 +204,9 @@ impl<'a> Writer<'a> {
         let ops: Vec<_> = fields.map(|fields| format!(r#"{{"op":"{op}",{fields}"#)).collect();
         let body = format!(r#"{{"atomic":{},"ops":[{}]}}"#, self.on_conflict == OnConflict::Fail, ops.join(","));
         drop(ops);
-        let BatchResponse { results, .. } = Request::once("batch", body)?.send(self.connection, backoff).await?;
+        let BatchResponse { results, .. } = Request::new(Effect::Idempotent, "batch", body)?
+            .send(self.connection, timeout)
+            .await?;
         if results.len() != records.len() {
             return Err(Error::new(
                 ErrorKind::OutcomeUnknown,
@@ -222,17 +221,18 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a value that is too large for a batch.
-    async fn send_alone(&self, record: &Encoded, backoff: &mut Backoff) -> Result<Outcome> {
+    async fn send_alone(&self, record: &Encoded, timeout: Duration) -> Result<Outcome> {
         let request = match &self.upload_outcome {
             Some(outcome) if record.has_parts => return Ok(outcome.clone()),
-            None if record.has_parts => self.upload_request(record.json.clone()),
-            _ if self.on_conflict == OnConflict::Overwrite => Request::repeatable("import", record.json.clone()),
+            None if record.has_parts => self.upload_request(record.json.clone())?,
+            _ if self.on_conflict == OnConflict::Overwrite => Request::new(Effect::Repeatable, "import", record.json.clone())?,
             _ => {
-                let IgnoredAny = Request::once("keys", record.json.clone())?.send(self.connection, backoff).await?;
+                let request = Request::new(Effect::Idempotent, "keys", record.json.clone())?;
+                let IgnoredAny = request.send(self.connection, timeout).await?;
                 return Ok(Outcome::Written);
             }
         };
-        let response: Imported = request.send(self.connection, backoff).await?;
+        let response: Imported = request.send(self.connection, timeout).await?;
         Ok(match response.imported {
             0 => Outcome::Rejected(Code::StaleTimestamp, String::new()),
             _ => Outcome::Written,

@@ -118,7 +118,7 @@ async fn delete_range(args: &Args, tenant: &TenantConnection, output: Output) ->
     let selector = args.prefix.as_deref().map_or(("all", "true"), |prefix| ("prefix", prefix));
     let build = |request: RequestBuilder| request.query(&[selector]).query(&args.write.ack.query());
     let response = tenant.write(Method::DELETE, "keys", build).await?;
-    let deletion: RangeDeleted = response.json().await.map_err(|error| Error::of_write(error.into()))?;
+    let deletion: RangeDeleted = response.json().await.map_err(Error::of_write)?;
     if args.wait
         && deletion.progress.is_some()
         && let Some(revision) = deletion.revision

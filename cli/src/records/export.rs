@@ -146,7 +146,7 @@ impl Export<'_> {
         let request = request.query(&[("revision", start_after.and(self.revision))]);
         let response = async {
             let response = timeout(self.tenant.request_timeout(), send(request.timeout(RESPONSE_TIMEOUT))).await;
-            Ok(response.map_err(|_| Error::unavailable("no response within --request-timeout"))??)
+            response.map_err(|_| Error::unavailable("no response within --request-timeout"))?
         };
         let mut response = self.tenant.while_member_serves(Box::pin(response)).await?;
         if start_after.is_some() {

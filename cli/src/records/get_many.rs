@@ -1,14 +1,14 @@
 //! `mget`: prints several records from one snapshot.
 
 use clap::builder::NonEmptyStringValueParser;
-use kvfleet_client::data::{self, Record};
+use kvfleet_client::data::Record;
 use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{flags::ReadFlags, get::printable};
 use crate::{
-    connect::{Effect, TenantConnection, parse_response, send},
+    connect::{Attempts, Effect, TenantConnection, fetch, parse_response},
     error::{Error, Result},
     output::{self, Output},
 };
@@ -38,8 +38,9 @@ struct Snapshot {
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
     let query = args.read.query([("max_bytes", Some(MAX_BYTES.to_string()))]);
     let keys = json!({"keys": args.key});
-    let attempt = async |request: RequestBuilder| Ok::<_, data::Error>(send(request.query(&query).json(&keys)).await?.bytes().await?);
-    let body = tenant.retry(Effect::Read, Method::POST, "batch/get", attempt).await?;
+    let attempts = Attempts::new(Effect::Read, tenant.timeout());
+    let attempt = |request: RequestBuilder| fetch(request.query(&query).json(&keys));
+    let body = tenant.retry(attempts, Method::POST, "batch/get", attempt).await?;
     let Snapshot { items, left } = parse_response(&body)?;
     if !left.is_empty() {
         let limit = output::bytes(MAX_BYTES);

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use kvfleet_client::data::raw::Backoff;
-
 use crate::{
-    connect::{TenantConnection, wait_to_retry},
+    connect::{Attempts, Effect, TenantConnection},
     error::{Error, Result},
     flags::duration_between,
 };
@@ -21,9 +19,8 @@ pub struct ResumeOptions {
 pub(super) struct Outage {
     tenant: TenantConnection,
     options: ResumeOptions,
-    /// Until the first progress this is `--request-timeout`, so that a wrong endpoint fails as in any command.
-    timeout: Duration,
-    backoff: Option<Backoff>,
+    /// `None` after progress. The first ones end after `--request-timeout`, so that a wrong endpoint fails as in any command.
+    attempts: Option<Attempts>,
     may_renew_token: bool,
 }
 
@@ -32,16 +29,14 @@ impl Outage {
         Outage {
             options,
             tenant: tenant.clone(),
-            timeout: tenant.timeout(),
-            backoff: Some(Backoff::new(tenant.timeout())),
+            attempts: Some(Attempts::new(Effect::Read, tenant.timeout())),
             may_renew_token: false,
         }
     }
 
     /// Records progress.
     pub fn end(&mut self) {
-        self.timeout = self.options.resume_timeout;
-        self.backoff = None;
+        self.attempts = None;
         self.may_renew_token = true;
     }
 
@@ -53,9 +48,11 @@ impl Outage {
         }
         // A member that shuts down accepts connections for some seconds, but serves no feed.
         self.tenant.leave_member_after(&error);
-        let is_first = self.backoff.is_none();
-        let backoff = self.backoff.get_or_insert_with(|| Backoff::new(self.timeout));
-        wait_to_retry(backoff, error.clone()).await?;
+        let is_first = self.attempts.is_none();
+        let attempts = self
+            .attempts
+            .get_or_insert_with(|| Attempts::new(Effect::Read, self.options.resume_timeout));
+        attempts.wait(error.clone()).await?;
         if is_first {
             on_start(&error);
         }

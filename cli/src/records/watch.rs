@@ -6,7 +6,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use kvfleet_api::Code;
-use kvfleet_client::data::{self, Change, Record};
+use kvfleet_client::data::{Change, Record};
 use serde_json::json;
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
     resume::{Outage, ResumeOptions},
 };
 use crate::{
-    connect::{TenantConnection, parse_response, send},
+    connect::{TenantConnection, fetch, parse_response},
     error::{Error, Result},
     output::{self, Output, escape},
 };
@@ -195,11 +195,15 @@ impl Watch<'_> {
             .query(&[("prefix", self.prefix), ("key", self.key), ("limit", Some(PAGE_SIZE))])
             .query(&[("since", self.revision)])
             .query(&[("timeout", self.wait.map(|wait| format!("{}s", wait.as_secs())))]);
-        let body = match send(request.timeout(POLL_WAIT + self.tenant.timeout())).await {
-            Err(data::Error::Refused(problem)) if problem.pointer.as_deref() == Some("timeout") && self.wait.take().is_some() => {
-                return Ok(());
-            }
-            response => response?.bytes().await.map_err(data::Error::from)?,
+        let is_about_wait = |error: &Error| {
+            error
+                .problem
+                .as_ref()
+                .is_some_and(|problem| problem.pointer.as_deref() == Some("timeout"))
+        };
+        let body = match fetch(request.timeout(POLL_WAIT + self.tenant.timeout())).await {
+            Err(error) if is_about_wait(&error) && self.wait.take().is_some() => return Ok(()),
+            body => body?,
         };
         let page: ChangesPage = parse_response(&body)?;
         let mut lines = Vec::new();

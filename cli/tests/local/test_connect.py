@@ -118,6 +118,40 @@ def test_rejected_write_keeps_its_outcome(command, timeout, delay, outcome, code
         assert result.code == code and "(no-leader)" in result.stderr
 
 
+def scripted_member(*responses):
+    """Sends these responses in order, each with `Retry-After: 1`, and records the time of each request. None closes the connection."""
+
+    class Scripted(Handler):
+        def respond(self):
+            self.server.seen.append(time.monotonic())
+            return responses[len(self.server.seen) - 1]
+
+        def end_headers(self):
+            self.send_header("Retry-After", "1")
+            super().end_headers()
+
+    return Server(Scripted)
+
+
+def refusal(status, code):
+    problem = {"type": "about:blank", "title": "", "detail": "", "trace_id": "0"}
+    return status, {**problem, "status": status, "code": code, "retryable": status == 429}
+
+
+def test_retry_obeys_retry_after(command):
+    with scripted_member(refusal(429, "rate-limited"), refusal(404, "key-not-found")) as member:
+        command.with_env(KVFLEET_ENDPOINT=member.url, KVFLEET_TOKEN="token")("get", "a", code=3)
+    first, second = member.seen
+    assert second - first >= 1
+
+
+@pytest.mark.parametrize(("status", "reason", "code"), [(409, "out-of-bounds", 4), (400, "invalid-ttl", 7), (401, "token-expired", 7)])
+def test_only_a_refusal_by_the_stored_records_settles_an_unknown_outcome(command, status, reason, code):
+    with scripted_member(None, refusal(status, reason)) as member:
+        command.with_env(KVFLEET_ENDPOINT=member.url, KVFLEET_TOKEN="token")("incr", "a", code=code)
+    assert len(member.seen) == 2
+
+
 def test_commands_work_without_a_time_limit(kv):
     for arguments in [("put", "a", "x"), ("get", "a"), ("ls",), ("export",), ("whoami",), ("del", "a"), ("import", "-")]:
         kv(*arguments, "--request-timeout=0", stdin='{"key":"b","value":"x"}\n')

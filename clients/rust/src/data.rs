@@ -27,6 +27,7 @@ mod outage;
 mod parts;
 mod ranges;
 mod records;
+mod retry;
 mod scan;
 mod session;
 mod tenant_info;
@@ -65,7 +66,8 @@ pub use watch::{KeyState, KeyWatch};
 pub mod raw {
     pub use super::{
         backoff::Backoff,
-        error::send,
+        error::{require_success, send},
         export_lines::{ExportError, ExportLine, ExportLines},
+        retry::{Decision, Effect, Failure, Retry, retry_after},
     };
 }

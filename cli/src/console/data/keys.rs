@@ -3,14 +3,14 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use kvfleet_api::Code;
-use kvfleet_client::data::{self, Change, Record, raw::Backoff};
-use reqwest::Method;
+use kvfleet_client::data::{self, Change, Record, raw};
+use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 use tokio::{sync::watch, time::sleep};
 
 use super::{cache::Data, tenant::REFRESH_RETRIES};
 use crate::{
-    connect::{TenantConnection, parse_response, send, wait_to_retry},
+    connect::{Attempts, Effect, TenantConnection, fetch, parse_response},
     console::{
         route::{KeyQuery, TenantRef},
         source::Loaded,
@@ -152,21 +152,16 @@ async fn scan(connection: TenantConnection, query: &KeyQuery) -> Result<KeyPage>
 
 async fn read_page(connection: &TenantConnection, query: &KeyQuery) -> Result<KeyPage> {
     let filled = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-    let mut backoff = Backoff::new(REFRESH_RETRIES);
-    loop {
-        let parameters = [
-            ("prefix", filled(&query.prefix)),
-            ("delimiter", filled(&query.delimiter)),
-            ("cursor", query.cursor.clone()),
-            ("limit", Some(PAGE_SIZE.to_string())),
-            ("sizes", Some("true".to_owned())),
-        ];
-        let request = connection.request(Method::GET, "keys").await?.query(&parameters);
-        match send(request).await.map_err(Error::from) {
-            Ok(response) => return parse_response(&response.bytes().await.map_err(data::Error::from)?),
-            Err(error) => wait_to_retry(&mut backoff, error).await?,
-        }
-    }
+    let parameters = [
+        ("prefix", filled(&query.prefix)),
+        ("delimiter", filled(&query.delimiter)),
+        ("cursor", query.cursor.clone()),
+        ("limit", Some(PAGE_SIZE.to_string())),
+        ("sizes", Some("true".to_owned())),
+    ];
+    let attempts = Attempts::new(Effect::Read, REFRESH_RETRIES);
+    let attempt = |request: RequestBuilder| fetch(request.query(&parameters));
+    parse_response(&connection.retry(attempts, Method::GET, "keys", attempt).await?)
 }
 
 async fn advance(connection: TenantConnection, scan: &mut SizeScan) -> Result<SizeReport> {
@@ -183,8 +178,8 @@ async fn read(connection: TenantConnection, key: &str, known: Option<SizedRecord
     if let Some(known) = &known {
         request = request.header("if-none-match", format!("\"{}\"", known.record.revision));
     }
-    let mut record: Record = match send(request).await {
-        Ok(response) => response.json().await.map_err(data::Error::from)?,
+    let mut record: Record = match raw::send(request).await {
+        Ok(response) => response.json().await?,
         Err(data::Error::Unexpected { status: 304, .. }) => return Ok(known),
         Err(data::Error::Refused(problem)) if problem.code == Code::KeyNotFound => return Ok(None),
         Err(data::Error::Refused(problem)) if problem.code == Code::CollectionTooLarge => {
@@ -212,7 +207,7 @@ async fn poll(connection: TenantConnection, prefix: &str, since: Option<u64>) ->
         Some(since) => request.query(&[("since", since)]).timeout(FEED_TIMEOUT),
         None => request.query(&[("timeout", "0s")]),
     };
-    let body = send(request).await?.bytes().await.map_err(data::Error::from)?;
+    let body = fetch(request).await?;
     let page = serde_json::from_slice(&body).map_err(|error| Error::new(ErrorKind::Other, format!("cannot read the changes: {error}")))?;
     Ok((page, body.len()))
 }

@@ -1,23 +1,26 @@
 //! Sends a write with an `Idempotency-Key`, and retries it with the same key.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
 use kvfleet_api::{header, record::Kind};
-use kvfleet_client::data;
 use reqwest::{Method, RequestBuilder};
-use ring::rand::{SystemRandom, generate};
 use serde_json::{Map, Value};
 
 use super::conversion;
 use crate::{
-    connect::{Effect, TenantConnection, send},
-    error::{Error, ErrorKind, Result},
+    connect::{Attempts, Effect, TenantConnection, random_id, send},
+    error::{ErrorKind, Result},
     records::{
         flags::{ExpiryFlags, WriteFlags},
         get::name_key,
         put::revision_of,
     },
 };
+
+/// A retry after the cluster has dropped the idempotency key would be applied again. The default retention is 10 minutes.
+const MAX_RETRY_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Debug, clap::Args)]
 pub struct Idempotency {
@@ -51,13 +54,8 @@ fn parse_id(text: &str) -> std::result::Result<String, &'static str> {
         .ok_or("use 1 to 255 ASCII characters, without spaces, double quotes and backslashes")
 }
 
-fn random_id() -> Result<String> {
-    let random = generate(&SystemRandom::new()).map_err(|_| Error::other("the system has no random numbers; pass --idempotency-key"))?;
-    Ok(format!("{:032x}", u128::from_le_bytes(random.expose())))
-}
-
 impl Idempotency {
-    /// Once an attempt may have taken effect, the result is either a response or an unknown outcome.
+    /// If the outcome is unknown, the error names the key with which the command can be repeated.
     pub async fn send(
         &self,
         tenant: &TenantConnection,
@@ -67,7 +65,8 @@ impl Idempotency {
     ) -> Result<UpdateResponse> {
         let id = self.idempotency_key.clone().map_or_else(random_id, Ok)?;
         let attempt = |request| exchange(build(request).header(header::IDEMPOTENCY_KEY, format!("\"{id}\"")));
-        let result = tenant.retry(Effect::Idempotent, method, resource, attempt).await;
+        let attempts = Attempts::new(Effect::Idempotent, tenant.timeout().min(MAX_RETRY_TIME));
+        let result = tenant.retry(attempts, method, resource, attempt).await;
         result.map_err(|mut error| {
             if error.kind == ErrorKind::OutcomeUnknown {
                 error.message = format!("{error}, or repeat the command now with --idempotency-key {id}");
@@ -77,7 +76,7 @@ impl Idempotency {
     }
 }
 
-async fn exchange(request: RequestBuilder) -> std::result::Result<UpdateResponse, data::Error> {
+async fn exchange(request: RequestBuilder) -> Result<UpdateResponse> {
     let response = send(request).await?;
     Ok(UpdateResponse {
         revision: revision_of(&response),

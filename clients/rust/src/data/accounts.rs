@@ -9,12 +9,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Method, RequestBuilder};
 use serde::de::DeserializeOwned;
 
-use super::{
-    client::{Client, Effect},
-    error::Error,
-    options::with_ack,
-    token::TokenSource,
-};
+use super::{client::Client, error::Error, options::with_ack, retry::Effect, token::TokenSource};
 
 /// Percent-encodes everything except RFC 3986's unreserved characters.
 const SEGMENT_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');

@@ -5,8 +5,8 @@ use std::time::Duration;
 use kvfleet_sync::backoff::doubled;
 use tokio::time::{Instant, sleep};
 
-const MIN_DELAY: Duration = Duration::from_millis(50);
-const MAX_DELAY: Duration = Duration::from_secs(1);
+pub(super) const MIN_DELAY: Duration = Duration::from_millis(50);
+pub(super) const MAX_DELAY: Duration = Duration::from_secs(1);
 
 /// Exponential backoff from 50 ms to 1 s, within a timeout.
 #[derive(Debug)]
@@ -29,16 +29,6 @@ impl Backoff {
     /// Returns the rest of the timeout.
     pub fn remaining(&self) -> Duration {
         self.timeout.saturating_sub(self.start.elapsed())
-    }
-
-    /// Returns the next delay.
-    pub fn delay(&self) -> Duration {
-        self.delay
-    }
-
-    /// Raises the next delay to a server's `Retry-After`.
-    pub(super) fn delay_at_least(&mut self, delay: Duration) {
-        self.delay = self.delay.max(delay);
     }
 
     /// Sleeps before the next attempt. Returns false at once if the timeout would end first.

@@ -5,9 +5,10 @@ use reqwest::Method;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    client::{Client, Effect},
+    client::Client,
     error::Error,
     operation::{Check, Operation},
+    retry::Effect,
 };
 
 #[derive(Serialize)]

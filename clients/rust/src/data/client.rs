@@ -7,13 +7,13 @@ use kvfleet_api::{Code, account::SessionTokens, error::Outcome, header, path};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use ring::rand::{SecureRandom, SystemRandom};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
-    backoff::Backoff,
     bearer::authorize,
     error::{Error, check_status},
     origin::SecretOrigin,
+    retry::{Decision, Effect, Failure, Retry, retry_after},
     session::Session,
     token::{TokenFile, TokenSource},
     trust::Trust,
@@ -39,17 +39,6 @@ pub struct Client {
     retry_timeout: Option<Duration>,
     /// The caller's key, sent with every write that takes one.
     idempotency_key: Option<Arc<str>>,
-}
-
-/// The effect of a request that reaches the server twice, which decides whether it is safe to retry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
-    /// A duplicate has no effect.
-    Read,
-    /// A duplicate could be applied again, or undo another client's write in between.
-    Write,
-    /// A duplicate has no effect, because the server stores the response under the request's idempotency key.
-    Idempotent,
 }
 
 impl Client {
@@ -105,9 +94,10 @@ impl Client {
     /// Retries each request for up to `retry_timeout` where that is safe, honoring `Retry-After`. A request then takes at most one second
     /// longer than `retry_timeout`, regardless of the HTTP client's timeout.
     ///
-    /// - A read is retried after a 429, a 503 or a broken connection.
+    /// - A read is retried after a temporary error, such as a 429, a 503 or a broken connection.
     /// - A POST or PATCH (create, update, patch, add, push, pop, batch, transaction) gets an `Idempotency-Key`. The server executes it only
-    ///   once, so it is retried even if its outcome is unknown.
+    ///   once, so it is retried even if its outcome is unknown. If a retry is then refused, the outcome stays unknown, unless the refusal
+    ///   depends on the stored records: a failed condition or an exhausted quota, for example.
     /// - A put or a delete is retried only if it certainly had no effect: the server reported that, or was never reached. Otherwise a retry
     ///   could undo another client's write.
     #[must_use]
@@ -243,12 +233,14 @@ impl Client {
         let Some(retry_timeout) = self.retry_timeout else {
             return check_status(self.execute(request).await?).await;
         };
-        let mut backoff = Backoff::new(retry_timeout);
+        let start = Instant::now();
+        let time_left = || retry_timeout.saturating_sub(start.elapsed());
+        let mut retry = Retry::new(effect);
         let mut send_timeout = true;
-        // The error of an earlier attempt whose outcome is unknown.
+        // The error of the last attempt whose outcome is unknown.
         let mut uncertain = None;
         loop {
-            let remaining = backoff.remaining().max(Duration::from_millis(1));
+            let remaining = time_left().max(Duration::from_millis(1));
             // All request bodies are in memory, so cloning always succeeds.
             let Some(mut attempt) = request.try_clone() else {
                 return check_status(self.execute(request).await?).await;
@@ -257,15 +249,10 @@ impl Client {
                 // Lets the server respond with the outcome of a slow write before the client times out.
                 attempt = attempt.header(header::TIMEOUT, format!("{}ms", remaining.as_millis()));
             }
-            let error = match self.execute(attempt.timeout(remaining + NETWORK_MARGIN)).await {
-                Ok(response) => {
-                    let seconds = header_str(&response, "retry-after").and_then(|text| text.parse().ok());
-                    backoff.delay_at_least(Duration::from_secs(seconds.unwrap_or(0)));
-                    match check_status(response).await {
-                        Ok(response) => return Ok(response),
-                        Err(error) => error,
-                    }
-                }
+            let response = self.execute(attempt.timeout(remaining + NETWORK_MARGIN)).await;
+            let retry_after = response.as_ref().map(retry_after).unwrap_or_default();
+            let error = match async { check_status(response?).await }.await {
+                Ok(response) => return Ok(response),
                 Err(error) => error,
             };
             if send_timeout && is_timeout_rejected(&error) {
@@ -273,19 +260,13 @@ impl Client {
                 send_timeout = false;
                 continue;
             }
-            let is_safe = match effect {
-                Effect::Read => error.is_transient(),
-                Effect::Write => error.is_retryable() && error.outcome() == Outcome::NotApplied,
-                Effect::Idempotent => error.is_retryable(),
-            };
-            if !is_safe || !backoff.wait().await {
-                // An earlier attempt may have taken effect even if this one did not.
-                return match uncertain {
-                    Some(earlier) if !error.is_definitive() => Err(earlier),
-                    _ => Err(error),
-                };
+            let failure = Failure::new(&error, retry_after);
+            match retry.after(failure, time_left()) {
+                Decision::Wait(delay) => sleep(delay).await,
+                Decision::Unknown if failure.outcome != Outcome::Unknown => return Err(uncertain.unwrap_or(error)),
+                Decision::Unknown | Decision::Fail => return Err(error),
             }
-            if effect == Effect::Idempotent && error.outcome() == Outcome::Unknown {
+            if failure.outcome == Outcome::Unknown {
                 uncertain = Some(error);
             }
         }

@@ -7,9 +7,10 @@ use reqwest::Method;
 use serde::Serialize;
 
 use super::{
-    client::{Client, Effect},
+    client::Client,
     error::Error,
     options::{format_millis, with_ack, with_condition, with_timestamp},
+    retry::Effect,
 };
 
 /// Options for adding to a counter. The default has no bounds.

@@ -62,11 +62,6 @@ impl Error {
         }
     }
 
-    /// Whether the server evaluated the write itself, instead of rejecting the request before that.
-    pub(super) fn is_definitive(&self) -> bool {
-        matches!(self, Error::Refused(problem) if !problem.retryable && !matches!(problem.status, 401 | 403))
-    }
-
     /// Whether the server rejected the request's token, as opposed to a password in its body.
     pub(super) fn is_token_rejected(&self) -> bool {
         match self {
@@ -94,7 +89,7 @@ pub async fn send(request: RequestBuilder) -> Result<Response, Error> {
     require_success(request.send().await?).await
 }
 
-/// Returns a successful response unchanged, and converts any other into an error.
+/// Like [`require_success`], and explains the 413 of a proxy.
 pub(super) async fn check_status(response: Response) -> Result<Response, Error> {
     require_success(response).await.map_err(|error| match error {
         Error::Unexpected { status: 413, .. } => unexpected(413, PROXY_LIMIT_HINT.as_bytes()),
@@ -102,7 +97,8 @@ pub(super) async fn check_status(response: Response) -> Result<Response, Error> 
     })
 }
 
-async fn require_success(response: Response) -> Result<Response, Error> {
+/// Returns a successful response unchanged, and converts any other into an error.
+pub async fn require_success(response: Response) -> Result<Response, Error> {
     if response.status().is_success() {
         return Ok(response);
     }

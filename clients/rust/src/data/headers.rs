@@ -6,8 +6,9 @@ use kvfleet_api::header;
 use reqwest::{RequestBuilder, Response};
 
 use super::{
-    client::{Client, Effect, header_str},
+    client::{Client, header_str},
     error::Error,
+    retry::Effect,
 };
 
 /// Parses a header that the result depends on.

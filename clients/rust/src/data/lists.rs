@@ -7,10 +7,11 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    client::{Client, Effect},
+    client::Client,
     error::Error,
     operation::End,
     options::{format_millis, with_ack, with_condition, with_timestamp},
+    retry::Effect,
 };
 
 /// Options for changing a list. The default changes its tail unconditionally.

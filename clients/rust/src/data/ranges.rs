@@ -3,10 +3,7 @@
 use kvfleet_api::range::{RangeDeleted, RangeLeft};
 use reqwest::Method;
 
-use super::{
-    client::{Client, Effect},
-    error::Error,
-};
+use super::{client::Client, error::Error, retry::Effect};
 
 /// The result of a range delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

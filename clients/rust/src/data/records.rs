@@ -8,11 +8,12 @@ use reqwest::{Method, Response, StatusCode};
 use serde::de::IgnoredAny;
 
 use super::{
-    client::{Client, Effect, header_str},
+    client::{Client, header_str},
     error::Error,
     headers::{record_revision, required, response_revision},
     operation::{Operation, Value},
     options::{DeleteOptions, GetOptions, PutOptions, with_ack, with_timestamp},
+    retry::Effect,
     scan::Record,
 };
 

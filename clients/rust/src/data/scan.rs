@@ -9,11 +9,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
-use super::{
-    client::{Client, Effect},
-    error::Error,
-    options::GetOptions,
-};
+use super::{client::Client, error::Error, options::GetOptions, retry::Effect};
 
 /// Limit on the first response of [`Client::get_many`]. A member reserves that much memory, however small the records are.
 const FIRST_RESPONSE_BYTES: u64 = 1 << 20;

@@ -3,10 +3,7 @@
 use kvfleet_api::{account::Whoami, path, usage::Usage};
 use reqwest::{Method, header::ACCEPT};
 
-use super::{
-    client::{Client, Effect},
-    error::Error,
-};
+use super::{client::Client, error::Error, retry::Effect};
 
 impl Client {
     /// Returns the tenant's usage and limits.

@@ -10,13 +10,14 @@ use tokio::time::timeout;
 
 use super::{
     backoff::Backoff,
-    client::{Client, Effect, random_key},
+    client::{Client, random_key},
     error::{Error, check_status, unexpected},
     export_lines::{ExportError, ExportLine, ExportLines},
     headers::response_revision,
     operation::Operation,
     options::GetOptions,
     parts,
+    retry::Effect,
     scan::{Envelope, Record},
 };
 

@@ -8,12 +8,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::data::client::{Client, Effect, random_key};
 use crate::data::error::Error;
 use crate::data::options::{GetOptions, PutOptions, with_condition};
 use crate::data::outage::Outage;
 use crate::data::scan::Record;
 use crate::data::watch::KeyWatch;
+use crate::data::{
+    client::{Client, random_key},
+    retry::Effect,
+};
 
 /// The server's default request timeout plus a margin for the round trip.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);

@@ -81,6 +81,8 @@ pub fn main() -> ExitCode {
     terminal::print_error(log_format, &error);
     match error.reason {
         Reason::InvalidArgument => ExitCode::from(EXIT_USAGE),
+        // The operator and a standby keep trying, but a script would repeat the command until someone upgrades the members.
+        Reason::LevelTooLow => ExitCode::from(EXIT_REFUSED),
         reason if reason.is_transient() => ExitCode::FAILURE,
         _ => ExitCode::from(EXIT_REFUSED),
     }

@@ -22,6 +22,7 @@ def test_restore_is_refused_and_uses_up_its_consent(kvnode, tmp_path, shifted):
         cluster.shards.resize(3)
         expected = cluster.state()
         result = restore.run()
+        assert result[0] == 3
         assert cluster.state() == expected
         assert "shard 2 is at feature level 9" in restore.report.read_text()
         cluster.shards.resize(2)

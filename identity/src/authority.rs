@@ -85,7 +85,7 @@ impl Authority {
     /// # Errors
     /// Fails if the system's random source is unavailable.
     pub fn create(cluster: impl fmt::Display, validity: Option<Duration>) -> Result<Self, IssueError> {
-        let key = KeyPair::generate().map_err(IssueError::Sign)?;
+        let key = generate_key()?;
         let mut parameters = parameters(&format!("kvfleet {cluster} CA"), validity);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -139,7 +139,7 @@ impl Authority {
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         parameters.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(IssueError::Sign)?;
+        let key = generate_key()?;
         Ok(Pair {
             certificate: self.issuer.sign(&parameters, &key).map_err(IssueError::Sign)?,
             key: key.serialize_pem(),
@@ -166,6 +166,11 @@ fn parameters(common_name: &str, validity: Option<Duration>) -> CertificateParam
     parameters
 }
 
+/// Generates a P-256 key. rcgen's default is P-384, for which ring has no assembly, and which makes each handshake much slower.
+fn generate_key() -> Result<KeyPair, IssueError> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(IssueError::Sign)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,6 +180,15 @@ mod tests {
 
     fn authority() -> Authority {
         Authority::create("id", VALIDITY).unwrap()
+    }
+
+    #[test]
+    fn generated_keys_are_p256() {
+        let authority = authority();
+        let leaf = authority.issue(&Role::Operator.identity("id"), &[], VALIDITY).unwrap();
+        for pair in [authority.pair(), &leaf] {
+            assert_eq!(KeyPair::from_pem(&pair.key).unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+        }
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! Compares appends to the write-ahead log, with group commit, against a plain write and `fdatasync` of the same bytes to a preallocated
-//! file. Usage: `cargo bench --bench log [-- DIRECTORY] [--json FILE]`.
+//! file. Usage: `cargo bench --bench log [-- DIRECTORY]`.
 //!
 //! The raw baseline writes as many bytes per flush as the log's groups had, so the ratio shows the log's overhead: encoding, checksums, the
 //! mark, threads and callbacks. Log and baseline alternate in short rounds on the same files and their medians are compared, so drift in
@@ -69,31 +69,20 @@ struct RoundStats {
 }
 
 fn main() -> io::Result<()> {
-    let mut directory = std::env::temp_dir();
-    let mut json = None;
-    let mut arguments = std::env::args().skip(1);
-    while let Some(argument) = arguments.next() {
-        match argument.as_str() {
-            "--json" => json = arguments.next(),
-            // Passed by `cargo bench`.
-            "--bench" => {}
-            _ => directory = PathBuf::from(argument),
-        }
-    }
+    // `cargo bench` passes `--bench`.
+    let directory = std::env::args().skip(1).find(|argument| argument != "--bench");
+    let directory = directory.map_or_else(std::env::temp_dir, PathBuf::from);
     fs::create_dir_all(&directory)?;
-    let report = run(tempfile::tempdir_in(directory)?.path())?;
-    json.map_or(Ok(()), |path| fs::write(path, report.to_string()))
+    run(tempfile::tempdir_in(directory)?.path())
 }
 
-fn run(directory: &Path) -> io::Result<serde_json::Value> {
+fn run(directory: &Path) -> io::Result<()> {
     measure_open(directory)?;
     let file = preallocate(&directory.join("raw"))?;
     println!(
         "{:>6} {:>6} {:>8} {:>10} {:>9} {:>12} {:>6} {:>15} {:>18} {:>14}",
         "value", "batch", "writers", "entries/s", "groups/s", "raw flush/s", "ratio", "raw+mark ratio", "raw+thread ratio", "both ratio"
     );
-    let mut rows = Vec::new();
-    let mut with_group_commit = Vec::new();
     for load in &LOADS {
         let [entries, groups, raw, raw_mark, raw_thread, raw_both] = compare(directory, &file, load)?;
         let ratio_to = |raw: f64| groups / raw;
@@ -110,19 +99,8 @@ fn run(directory: &Path) -> io::Result<serde_json::Value> {
             ratio_to(raw_thread),
             ratio_to(raw_both),
         );
-        if load.in_flight > 1 {
-            with_group_commit.push(ratio_to(raw));
-        }
-        rows.push(serde_json::json!({
-            "value bytes": load.value_bytes, "entries per append": load.batch, "writers": load.in_flight, "entries/s": entries.round(),
-            "flushes/s": groups.round(), "raw flushes/s": raw.round(), "ratio": ratio_to(raw),
-            "ratio to raw with a mark": ratio_to(raw_mark), "ratio to raw on a thread": ratio_to(raw_thread),
-            "ratio to raw with both": ratio_to(raw_both),
-        }));
     }
-    // Report the worst of the loads that group commit targets. The single-writer loads appear only in the table.
-    let worst = with_group_commit.into_iter().fold(f64::INFINITY, f64::min);
-    Ok(serde_json::json!({"ratio": worst, "rows": rows}))
+    Ok(())
 }
 
 fn measure_open(directory: &Path) -> io::Result<()> {

@@ -1,5 +1,5 @@
 //! Measures random point reads through the published view, as a GET does, for small and large states. Usage: `cargo bench --bench reads [--
-//! DIRECTORY] [--json FILE] [--keys 10000,10000000] [--memory-limit 1Gi]`.
+//! DIRECTORY] [--keys 10000,10000000] [--memory-limit 1Gi]`.
 //!
 //! The cost should barely depend on the number of keys. Values are 64 bytes, so that ten million
 //! keys fit in the page cache and the benchmark measures the index, not the disk. With the default memory limit, the block cache holds the
@@ -34,13 +34,11 @@ const ROUND_DURATION: Duration = Duration::from_millis(500);
 
 fn main() -> io::Result<()> {
     let mut directory = std::env::temp_dir();
-    let mut json = None;
     let mut memory_limit = DEFAULT_MEMORY_LIMIT;
     let mut counts = vec![10_000, 100_000, 1_000_000, 10_000_000];
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
-            "--json" => json = arguments.next(),
             "--memory-limit" => memory_limit = quantity::parse(&arguments.next().unwrap_or_default()).map_err(io::Error::other)?,
             "--keys" => {
                 let list = arguments.next().unwrap_or_default();
@@ -55,11 +53,10 @@ fn main() -> io::Result<()> {
         }
     }
     fs::create_dir_all(&directory)?;
-    let report = run(tempfile::tempdir_in(directory)?.path(), &counts, memory_limit)?;
-    json.map_or(Ok(()), |path| fs::write(path, report.to_string()))
+    run(tempfile::tempdir_in(directory)?.path(), &counts, memory_limit)
 }
 
-fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_json::Value> {
+fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<()> {
     memory::set_limit(Some(memory_limit));
     let budget = MemoryBudget::current();
     let [limit, row_cache, block_cache] = [memory_limit, budget.row_cache, budget.block_cache].map(quantity::format);
@@ -69,7 +66,6 @@ fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_
         "keys", "puts/s", "µs per read", "µs per miss", "MiB"
     );
 
-    let mut rows = Vec::new();
     let mut hits = Vec::new();
     for &count in counts {
         let path = directory.join(count.to_string());
@@ -85,10 +81,6 @@ fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_
         let bytes = machine.disk_bytes().map_err(io::Error::other)? >> 20;
         println!("{count:>10} {puts:>12.0} {hit:>14.2} {miss:>14.2} {bytes:>9}");
         hits.push((count, hit));
-        rows.push(serde_json::json!({
-            "keys": count, "puts/s while filling": puts.round(), "µs per read": hit, "µs per absent key": miss, "MiB on disk": bytes,
-            "memory limit": limit,
-        }));
 
         drop((machine, views));
         fs::remove_dir_all(path)?;
@@ -102,7 +94,7 @@ fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_
             );
         }
     }
-    Ok(serde_json::json!({"rows": rows}))
+    Ok(())
 }
 
 fn key(number: u64) -> String {

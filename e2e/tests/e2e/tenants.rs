@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::Result;
 use kvfleet_e2e::{
-    manifest,
+    kubectl, manifest,
     namespace::{Namespace, TIMEOUT},
     probe::{self, Credentials, Probe},
     wait,
@@ -189,4 +189,42 @@ fn await_event(namespace: &Namespace, reason: &str) -> Result<()> {
         Ok(!namespace.kubectl(&["get", "events", &selector, "-o", "name"])?.is_empty())
     })
     .map(drop)
+}
+
+/// Each namespace holds a cluster, one Tenant per deletion policy, and a Tenant of the next namespace's cluster.
+#[test]
+fn namespaces_terminate_whichever_objects_are_deleted_first() -> Result<()> {
+    let deleted_first = [
+        None,
+        Some("kvclusters"),
+        Some("tenants"),
+        Some("rolebindings,secrets"),
+        Some("statefulsets,pods"),
+    ];
+    let namespaces = deleted_first.iter().map(|_| Namespace::new("doomed")).collect::<Result<Vec<_>>>()?;
+    for (namespace, next) in namespaces.iter().zip(namespaces.iter().cycle().skip(1)) {
+        let small = "  tenancy: {allowedNamespaces: {from: All}}\n  resources: {requests: {cpu: 10m, memory: 64Mi}}";
+        let objects = [
+            manifest::cluster_with("prod", 1, small),
+            manifest::tenant("retained", "prod", ""),
+            manifest::tenant("deleted", "prod", "  deletionPolicy: Delete"),
+            manifest::remote_tenant("guest", &next.name, "prod", "  deletionPolicy: Delete"),
+        ];
+        namespace.apply(&objects.join("---\n"))?;
+    }
+    for namespace in &namespaces {
+        for tenant in ["tenant/retained", "tenant/deleted", "tenant/guest"] {
+            namespace.ready(tenant)?;
+        }
+    }
+
+    for (namespace, first) in namespaces.iter().zip(deleted_first) {
+        if let Some(kinds) = first {
+            namespace.kubectl(&["delete", kinds, "--all", "--wait=false"])?;
+        }
+        kubectl::run(&["delete", "namespace", &namespace.name, "--wait=false"])?;
+    }
+    let mut arguments = vec!["delete", "namespace", "--ignore-not-found", "--timeout=240s"];
+    arguments.extend(namespaces.iter().map(|namespace| namespace.name.as_str()));
+    kubectl::run(&arguments).map(drop)
 }

@@ -1,4 +1,4 @@
-"""Measures a standby's lag, promotion and memory, and a restore into several shards: make bench NAME=standby."""
+"""Measures a standby's lag, promotion and memory."""
 
 import argparse
 import bisect
@@ -18,7 +18,6 @@ from harness.programs import built, repeatedly
 from harness.redis_wire import Wire
 
 VALUE_BYTES = 256
-LARGE_TENANTS = ["a", "b", "c", "d"]
 
 
 def row(name, result):
@@ -50,10 +49,10 @@ def start_primary(regions, names):
     in_parallel(regions.add_tenant, names)
 
 
-def replace_standby(regions, options, count=1):
+def replace_standby(regions, options):
     if regions.standby:
         regions.standby.__exit__()
-    regions.standby = regions.new_cluster(count, options.members, [STABLE_LEADER])
+    regions.standby = regions.new_cluster(1, options.members, [STABLE_LEADER])
 
 
 def peak_mib(follower):
@@ -117,8 +116,9 @@ def promote(regions, mode, records):
     return committed, served
 
 
-def compare_sizes(regions, options, names):
+def compare_sizes(regions, options):
     """Loads and promotes a new standby with a tenth of the records, and another with all."""
+    names = [f"tenant-{number}" for number in range(options.tenants)]
     start_primary(regions, names)
     results, largest = [], options.records // len(names)
     for start, end in itertools.pairwise([0, largest // 10, largest]):
@@ -143,33 +143,14 @@ def compare_sizes(regions, options, names):
     row(f"{len(names):,} tenants, ten times the records", f"peak memory {memory:.2f}x; committed {committed:.2f}x, served {served:.2f}x")
 
 
-def measure_restore(regions, options):
-    """Restores the same backup into one shard, which loads one tenant at a time, and into a shard for each tenant."""
-    start_primary(regions, LARGE_TENANTS)
-    records = options.records // 2 // len(LARGE_TENANTS)
-    fill(regions, 0, records)
-    for count in (1, len(LARGE_TENANTS)):
-        replace_standby(regions, options, count)
-        start = time.monotonic()
-        output = regions.run("restore").decode()
-        seconds = time.monotonic() - start
-        assert f": {records * len(LARGE_TENANTS)} records" in output, output
-        row(f"restore of {len(LARGE_TENANTS)} tenants of {records:,} records; shards: {count}", f"{seconds:.1f} s")
-
-
-PARTS = {
-    "lag": measure_lag,
-    "many": lambda regions, options: compare_sizes(regions, options, [f"tenant-{number}" for number in range(options.tenants)]),
-    "large": lambda regions, options: compare_sizes(regions, options, LARGE_TENANTS[:2]),
-    "restore": measure_restore,
-}
+PARTS = {"lag": measure_lag, "many": compare_sizes}
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("--only", nargs="+", choices=PARTS, default=list(PARTS), help="the parts to run")
-    parser.add_argument("--tenants", type=int, default=1_000, help="the tenants of the parts lag and many")
-    parser.add_argument("--records", type=int, default=1_000_000, help="the records of all tenants at the larger size; restore uses half")
+    parser.add_argument("--tenants", type=int, default=1_000, help="the number of tenants")
+    parser.add_argument("--records", type=int, default=1_000_000, help="the records of all tenants at the larger size")
     parser.add_argument("--rate", type=int, default=3_000, help="the writes per second of the part lag")
     parser.add_argument("--seconds", type=int, default=65, help="the duration of those writes")
     parser.add_argument("--interval", default="5s", help="the time between two increments")

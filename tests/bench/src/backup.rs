@@ -1,17 +1,14 @@
-//! `kvbench backup`: measures the time and memory of a full copy and a restore, their effect on writes, and the writes that are lost with
-//! the whole cluster.
+//! `kvbench backup`: measures the duration and the peak memory of a full copy and of its restore.
 
-mod latency;
-mod loss;
-mod options;
-mod program;
+use std::{
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
 
-use std::{path::Path, thread, time::Instant};
+use anyhow::{Context, Result, anyhow, ensure};
+use kvfleet_harness::{cluster::Port, process::Process};
 
-use anyhow::{Result, anyhow};
-
-pub use self::options::{BackupOptions, Part};
-use self::program::Kvbackup;
 use crate::{
     cluster::{Cluster, send_request},
     kvfleet::TenantKind,
@@ -20,53 +17,58 @@ use crate::{
 };
 
 const FILL_THREADS: usize = 4;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Runs the parts on clusters of three members.
+#[derive(Clone, Debug, clap::Args)]
+pub struct BackupOptions {
+    /// Number of records of 256 bytes, at most 10,000,000.
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1_000..=10_000_000))]
+    records: u32,
+}
+
+/// Backs up a cluster of three members to a directory, and restores `acme` in place.
 pub fn run(launcher: &Launcher, options: &BackupOptions) -> Result<()> {
-    if options.parts.iter().any(|part| *part != Part::Loss) {
-        let (mut cluster, group) = launcher.start_kvfleet(3, TenantKind::Store, "")?;
-        let seconds = fill(&cluster, options.records as usize)?;
-        println!("{} records written in batches: {seconds:.1} s", options.records);
-        cluster.wait_idle()?;
-        let kvbackup = Kvbackup::new(options, &cluster, &group)?;
-        let full = kvbackup.agent(&["--once"])?.wait()?;
-        if options.parts.contains(&Part::Copy) {
-            println!(
-                "full copy and fingerprint: {full}; {:.2} of the time of writing",
-                full.seconds / seconds
-            );
-            let restore = kvbackup.restore()?.wait()?;
-            println!("restore: {restore}; {:.2} of the time of writing", restore.seconds / seconds);
-        }
-        if options.parts.contains(&Part::Latency) {
-            latency::run(&mut cluster, &kvbackup, options.rounds)?;
-        }
-    }
-    if options.parts.contains(&Part::Loss) {
-        loss::run(launcher, options)?;
+    let binary = launcher.kvbackup()?;
+    let (cluster, group) = launcher.start_kvfleet(3, TenantKind::Store, "")?;
+    fill(&cluster, options.records as usize)?;
+    cluster.wait_idle()?;
+
+    let directory = &group.directory;
+    let restore = ["restore", "--tenant=acme", "--cluster-id", &group.id, "--overwrite", &group.id];
+    for (title, role, arguments) in [
+        ("full copy and fingerprint", "backup", &["run", "--once"][..]),
+        ("restore", "transfer", &restore),
+    ] {
+        let mut command = Command::new(&binary);
+        command.args(arguments).env("TMPDIR", directory);
+        command.arg("--repository").arg(directory.join("repository"));
+        command.arg("--certs").arg(directory.join("certs").join(role));
+        command.args(cluster.member_addresses(Port::Admin).map(|address| format!("--member={address}")));
+        let (seconds, peak_bytes) = wait(Process::start(&mut command, &directory.join("kvbackup.log"))?)?;
+        println!("{title}: {seconds:.1} s, at most {} MiB", peak_bytes >> 20);
     }
     Ok(())
 }
 
-/// Backs up this many records of a new cluster, and returns the seconds that their restore takes.
-pub(crate) fn time_restore(launcher: &Launcher, kvbackup: &Path, records: usize) -> Result<f64> {
-    let options = BackupOptions {
-        kvbackup: Some(kvbackup.to_owned()),
-        ..BackupOptions::default()
-    };
-    let (cluster, group) = launcher.start_kvfleet(3, TenantKind::Store, "")?;
-    fill(&cluster, records)?;
-    let kvbackup = Kvbackup::new(&options, &cluster, &group)?;
-    kvbackup.agent(&["--once"])?.wait()?;
-    cluster.wait_idle()?;
-    Ok(kvbackup.restore()?.wait()?.seconds)
+/// Waits for `kvbackup` to succeed, and returns its seconds and its peak resident bytes.
+fn wait(mut process: Process) -> Result<(f64, u64)> {
+    let started = Instant::now();
+    let mut peak_bytes = None;
+    loop {
+        if let Some(status) = process.try_wait()? {
+            ensure!(status.success(), "kvbackup failed:\n{}", process.log_tail());
+            let peak_bytes = peak_bytes.context("kvbackup exited before its memory was read")?;
+            return Ok((started.elapsed().as_secs_f64(), peak_bytes));
+        }
+        peak_bytes = process.usage().ok().map(|usage| usage.peak_resident).or(peak_bytes);
+        thread::sleep(POLL_INTERVAL);
+    }
 }
 
-/// Writes the records of `acme`, and returns the seconds that it took.
-fn fill(cluster: &Cluster, records: usize) -> Result<f64> {
+/// Writes the records of `acme` in batches.
+fn fill(cluster: &Cluster, records: usize) -> Result<()> {
     let template = cluster.template(Operation::Batches, records);
     let port = cluster.address.port();
-    let started = Instant::now();
     thread::scope(|scope| {
         let writer = |thread: usize| {
             let mut template = template.clone();
@@ -77,6 +79,5 @@ fn fill(cluster: &Cluster, records: usize) -> Result<f64> {
         let writers: Vec<_> = (0..FILL_THREADS).map(writer).collect();
         let mut results = writers.into_iter().map(thread::ScopedJoinHandle::join);
         results.try_for_each(|result| result.map_err(|_| anyhow!("a writer panicked"))?)
-    })?;
-    Ok(started.elapsed().as_secs_f64())
+    })
 }

@@ -1,4 +1,4 @@
-//! A running system under test: its processes, its leader and the address that receives the load.
+//! The testbed of the benchmarks, a running system: its processes, its leader and the address that receives the load.
 
 use std::{
     fs,
@@ -11,6 +11,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use kvfleet_harness::{
+    cluster::Port,
     process::{Process, ResourceUsage},
     wait,
 };
@@ -120,6 +121,18 @@ impl Cluster {
             System::Etcd => Template::etcd(operation, keys),
             System::Redis => Template::redis(operation, keys),
         }
+    }
+
+    /// Returns the address of each member's `port`. For etcd, only [`Port::Data`] is valid.
+    pub fn member_addresses(&self, port: Port) -> impl Iterator<Item = SocketAddr> {
+        self.data_ports
+            .iter()
+            .map(move |data| (self.address.ip(), data + port as u16).into())
+    }
+
+    /// Returns the address of the leader's `port`. For etcd and Redis, only [`Port::Data`] is valid.
+    pub fn leader_address(&self, port: Port) -> SocketAddr {
+        (self.address.ip(), self.address.port() + port as u16).into()
     }
 
     /// Points `address` at the current leader. On a busy machine leadership may have moved, and a follower would forward each request.

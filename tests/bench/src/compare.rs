@@ -10,10 +10,9 @@ use kvfleet_harness::cluster::Port;
 
 use super::{
     cluster::{Cluster, System},
-    kvfleet::{self, TenantKind},
     launcher::Launcher,
     load::{Load, LoadMode},
-    request::{KEY_PLACEHOLDER, Operation, Template, VALUE_PLACEHOLDER},
+    request::{Operation, Template},
     workload::{self, RunStats, Workload},
 };
 
@@ -81,7 +80,7 @@ pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, api: 
         };
         let mut cluster = match api {
             Api::Rest => launcher.start(System::Kvfleet, 3)?,
-            Api::Redis => kvfleet::start_with_redis(launcher.build_kvfleet(3, TenantKind::Store, "")?)?.0,
+            Api::Redis => launcher.start_with_redis(3, "")?.0,
         };
         workload::fill(&mut cluster, workload.keys)?;
         cluster.wait_idle()?;
@@ -125,7 +124,7 @@ pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, api: 
 
 fn redis_template(workload: &Workload) -> Result<Template> {
     Ok(match workload.operation {
-        Operation::Puts => Template::redis_pipelines(&[&[b"SET", KEY_PLACEHOLDER, VALUE_PLACEHOLDER]], 1, workload.keys),
+        Operation::Puts => Template::redis_sets(1, workload.keys),
         Operation::Gets => Template::redis(Operation::Gets, workload.keys),
         _ => bail!("--api redis supports only puts and gets"),
     })
@@ -134,7 +133,7 @@ fn redis_template(workload: &Workload) -> Result<Template> {
 fn measure_redis(cluster: &mut Cluster, workload: &Workload, template: &Template) -> Result<RunStats> {
     cluster.refresh_leader()?;
     let load = Load {
-        address: kvfleet::leader_address(cluster, Port::Redis),
+        address: cluster.leader_address(Port::Redis),
         template: template.clone().with_password(&cluster.token),
         connections: workload.connections,
         threads: workload.threads,

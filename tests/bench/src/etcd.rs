@@ -32,7 +32,7 @@ struct Header {
 }
 
 /// Starts a new cluster and waits until the leader accepts a write. Requires etcd 3.6 or newer.
-pub fn start(binary: &Path, parent: &Path, members: usize, flags: &[&str]) -> Result<Cluster> {
+pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {
     if !binary.exists() {
         bail!("{} does not exist: run dev/cluster/build etcd", binary.display());
     }
@@ -55,8 +55,7 @@ pub fn start(binary: &Path, parent: &Path, members: usize, flags: &[&str]) -> Re
             .args(["--listen-peer-urls", &peer(member), "--initial-advertise-peer-urls", &peer(member)])
             .args(["--initial-cluster", &group.join(","), "--initial-cluster-state", "new"])
             .args(["--initial-cluster-token", "t1", "--quota-backend-bytes", "4294967296"])
-            .args(["--logger", "zap", "--log-level", "error"])
-            .args(flags);
+            .args(["--logger", "zap", "--log-level", "error"]);
         processes.push(Process::start(&mut command, &root.join(format!("{}.log", name(member))))?);
     }
 

@@ -1,14 +1,18 @@
 //! Starts a kvfleet cluster like `examples/standalone` does: with mutual TLS between members, token checks and limits.
 
-use std::{fs, net::SocketAddr};
+use std::fs;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use kvfleet_harness::{
     cluster::{self as local, Member, MemberMetrics, Port},
     group::GroupConfig,
+    wait,
 };
 
-use super::cluster::{Cluster, System, poll_until, send_request};
+use super::{
+    cluster::{Cluster, System, poll_until, send_request},
+    load,
+};
 
 /// The maximum value size and list length.
 const LIMITS: &str = "limits: {maxValueSize: 8Mi, maxListLength: 100000}";
@@ -53,9 +57,9 @@ pub fn token(cluster: &Cluster, tenant: &str) -> Result<String> {
         .to_owned())
 }
 
-/// Returns a tenant's usage and limits as JSON, from the local state of a member if `consistency` is `any`.
-pub fn usage(port: u16, tenant: &str, token: &str, consistency: &str) -> Result<String> {
-    let path = format!("/api/v1/tenants/{tenant}/usage?consistency={consistency}");
+/// Returns a tenant's usage and limits as JSON, from the local state of a member.
+fn usage(port: u16, tenant: &str, token: &str) -> Result<String> {
+    let path = format!("/api/v1/tenants/{tenant}/usage?consistency=any");
     let request = format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n");
     Ok(String::from_utf8(send_request(port, request.as_bytes())?)?)
 }
@@ -65,13 +69,9 @@ pub fn usage(port: u16, tenant: &str, token: &str, consistency: &str) -> Result<
 pub fn wait_for_limit(cluster: &mut Cluster, group: &GroupConfig, tenant: &str, marker: &str) -> Result<String> {
     poll_until(&format!("the tenant {tenant} has its limits"), &mut cluster.members, || {
         let token = group.token(tenant).ok()?;
-        let has_limit = |port: &u16| usage(*port, tenant, &token, "any").is_ok_and(|usage| usage.contains(marker));
+        let has_limit = |port: &u16| usage(*port, tenant, &token).is_ok_and(|usage| usage.contains(marker));
         cluster.data_ports.iter().all(has_limit).then_some(token)
     })
-}
-
-pub fn leader_address(cluster: &Cluster, port: Port) -> SocketAddr {
-    (cluster.address.ip(), cluster.address.port() + port as u16).into()
 }
 
 /// Like [`start`], with the Redis port and a [`TenantKind::Store`].
@@ -79,7 +79,16 @@ pub fn start_with_redis(mut local: local::Cluster) -> Result<(Cluster, GroupConf
     for member in &mut local.members {
         member.flags.push(format!("--redis-listen={}", member.address(Port::Redis)));
     }
-    start(local, TenantKind::Store)
+    let (cluster, group) = start(local, TenantKind::Store)?;
+
+    // Below its highest feature level, a new cluster refuses some Redis commands, and may not page collections.
+    load::runtime()?.block_on(wait::until(wait::TIMEOUT, async || {
+        let report = group.admin()?.members(cluster.leader_address(Port::Admin)).await?;
+        let is_raised = report.level == Some(report.supported_levels.highest);
+        ensure!(is_raised, "the feature level is not raised");
+        Ok(())
+    }))?;
+    Ok((cluster, group))
 }
 
 /// Starts the members, and waits until the leader accepts a write. Also returns their shared files.

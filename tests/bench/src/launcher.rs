@@ -2,7 +2,7 @@
 
 use std::{env, path::PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use kvfleet_harness::{
     cluster::{self as local, Binary},
     group::GroupConfig,
@@ -22,6 +22,9 @@ pub struct Launcher {
     /// Path of `kvnode`. Default: next to this binary.
     #[arg(long, env = "KVNODE")]
     pub kvnode: Option<PathBuf>,
+    /// Path of `kvbackup`. Default: next to this binary.
+    #[arg(long, env = "KVBACKUP")]
+    pub kvbackup: Option<PathBuf>,
     /// Path of the etcd server. Default: where `dev/cluster/build etcd` installs it.
     #[arg(long, env = "ETCD")]
     pub etcd: Option<PathBuf>,
@@ -40,21 +43,20 @@ impl Launcher {
         let directory = self.directory()?;
         match system {
             System::Kvfleet => Ok(self.start_kvfleet(members, TenantKind::Store, "")?.0),
-            System::Etcd => self.start_etcd(members, &[]),
+            System::Etcd => etcd::start(&binary(&self.etcd, etcd::default_binary(&tool_cache())), &directory, members),
             System::Redis => redis::start(&binary(&self.redis, find_tool("redis-server")), &directory, members),
             System::Bare => bare::start(&directory),
         }
     }
 
-    /// Starts etcd with `flags`, which override the usual ones.
-    pub fn start_etcd(&self, members: usize, flags: &[&str]) -> Result<Cluster> {
-        let binary = self.etcd.clone().unwrap_or_else(|| etcd::default_binary(&tool_cache()));
-        etcd::start(&binary, &self.directory()?, members, flags)
-    }
-
     /// Starts kvfleet with the tenants `acme`, [`OTHER`] and those in the YAML items `more`.
     pub fn start_kvfleet(&self, members: usize, acme: TenantKind, more: &str) -> Result<(Cluster, GroupConfig)> {
         kvfleet::start(self.build_kvfleet(members, acme, more)?, acme)
+    }
+
+    /// Like [`Launcher::start_kvfleet`], with the Redis port.
+    pub fn start_with_redis(&self, members: usize, more: &str) -> Result<(Cluster, GroupConfig)> {
+        kvfleet::start_with_redis(self.build_kvfleet(members, TenantKind::Store, more)?)
     }
 
     /// Like [`Launcher::start_kvfleet`], but starts no member.
@@ -72,6 +74,12 @@ impl Launcher {
             .disk_reserve(None);
         let settings = env::vars().filter(|(name, _)| name.starts_with("KVNODE_") && name != "KVNODE_BIN");
         Ok(settings.fold(builder, |builder, (name, value)| builder.env(&name, &value)))
+    }
+
+    pub(crate) fn kvbackup(&self) -> Result<PathBuf> {
+        let binary = self.kvbackup.clone().unwrap_or(exe_dir()?.join("kvbackup"));
+        ensure!(binary.is_file(), "{} is missing: build it, or set --kvbackup", binary.display());
+        Ok(binary)
     }
 
     pub(crate) fn directory(&self) -> Result<PathBuf> {

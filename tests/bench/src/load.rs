@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use rustls::ClientConfig;
 
 pub(crate) use self::{client::Client, outcome::Outcome};
@@ -94,6 +94,13 @@ impl LoadStats {
 /// Runs the load. Calls `sample` at the start and at the end of the measured period, and returns both samples.
 pub fn run<T>(load: &Load, sample: impl FnMut() -> Result<T>) -> Result<(LoadStats, T, T)> {
     run_as(load, &Callers::default(), sample)
+}
+
+/// Runs the load with these callers. Fails if any request fails.
+pub fn run_checked(load: &Load, callers: &Callers) -> Result<LoadStats> {
+    let (stats, ..) = run_as(load, callers, || Ok(()))?;
+    ensure!(stats.errors.is_empty(), "requests to {} failed: {:?}", load.address, stats.errors);
+    Ok(stats)
 }
 
 /// Like [`run`], with these callers.

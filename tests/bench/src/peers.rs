@@ -10,7 +10,6 @@ use clap::{ValueEnum, builder::RangedU64ValueParser, value_parser};
 
 use super::{
     cluster::{Cluster, System},
-    kvfleet::{self, TenantKind},
     launcher::Launcher,
     quiet::QuietTenant,
     report::{Comparison, SuiteReport},
@@ -99,7 +98,7 @@ pub fn start(launcher: &Launcher, options: &PeerOptions) -> Result<Vec<Cluster>>
         "no system in --systems supports a row in --only: add kvfleet or etcd"
     );
     let start = |system| match system {
-        System::Kvfleet => Ok(kvfleet::start_with_redis(launcher.build_kvfleet(3, TenantKind::Store, "")?)?.0),
+        System::Kvfleet => Ok(launcher.start_with_redis(3, "")?.0),
         system => launcher.start(system, 3),
     };
     systems.into_iter().map(start).collect()

@@ -10,7 +10,6 @@ use kvfleet_harness::{cluster::Port, wait};
 
 use crate::{
     cluster::Cluster,
-    kvfleet,
     request::redis_command,
     response::redis::{self, Reply},
 };
@@ -25,7 +24,7 @@ impl RedisClient {
     }
 
     pub fn connect_with(cluster: &Cluster, token: &str) -> Result<Self> {
-        let mut client = Self::open(kvfleet::leader_address(cluster, Port::Redis))?;
+        let mut client = Self::open(cluster.leader_address(Port::Redis))?;
         client.expect(&format!("AUTH {token}"), "OK")?;
         Ok(client)
     }

@@ -2,11 +2,12 @@
 //!
 //! A round runs each load once, and every other round reverses their order. As in [`crate::compare`], each round yields one ratio.
 
+mod case;
+mod loads;
 mod reads;
 mod server;
 mod servers;
 mod targets;
-mod testbed;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,10 +15,10 @@ use anyhow::{Context, Result};
 use clap::{builder::RangedU64ValueParser, value_parser};
 
 use self::{
-    targets::{Group, ROWS, Row},
-    testbed::Testbed,
+    loads::Loads,
+    targets::{Group, PAIRS, Pair},
 };
-use crate::{launcher::Launcher, target::HEADER};
+use crate::{launcher::Launcher, table::Row, target};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RedisOptions {
@@ -49,13 +50,13 @@ pub(crate) fn parse_seconds(text: &str) -> Result<Duration, &'static str> {
 /// Prints each measurement to stderr, and the table to stdout. Fails if a request fails, but not if a target is missed.
 pub fn run(launcher: &Launcher, options: &RedisOptions) -> Result<()> {
     let is_selected = |group| options.only.is_empty() || options.only.contains(&group);
-    let mut lines = vec![HEADER.to_owned()];
-    let rows = ROWS.iter().filter(|row| is_selected(row.group));
-    if rows.clone().next().is_some() {
-        lines.extend(compare_replicated(launcher, options, rows)?);
+    let mut rows = Vec::new();
+    let pairs = PAIRS.iter().filter(|pair| is_selected(pair.group));
+    if pairs.clone().next().is_some() {
+        rows.extend(compare_replicated(launcher, options, pairs)?);
     }
     if is_selected(Group::Servers) {
-        lines.extend(servers::compare(
+        rows.extend(servers::compare(
             launcher,
             options.rounds,
             options.seconds,
@@ -64,24 +65,24 @@ pub fn run(launcher: &Launcher, options: &RedisOptions) -> Result<()> {
         )?);
     }
     if is_selected(Group::Reads) {
-        lines.extend(reads::compare(launcher, options.rounds)?);
+        rows.extend(reads::compare(launcher, options.rounds)?);
     }
-    println!("{}", lines.join("\n"));
+    print!("{}", target::table(rows));
     Ok(())
 }
 
-fn compare_replicated<'a>(launcher: &Launcher, options: &RedisOptions, rows: impl Iterator<Item = &'a Row> + Clone) -> Result<Vec<String>> {
-    let cases = rows.clone().flat_map(|row| [row.case, row.baseline]);
+fn compare_replicated<'a>(launcher: &Launcher, options: &RedisOptions, pairs: impl Iterator<Item = &'a Pair> + Clone) -> Result<Vec<Row>> {
+    let cases = pairs.clone().flat_map(|pair| [pair.case, pair.baseline]);
     let mut samples: BTreeMap<_, _> = cases.map(|case| (case, Vec::new())).collect();
     let mut order: Vec<_> = samples.keys().copied().collect();
-    let mut testbed = Testbed::start(launcher, &order, options.keys, options.seconds)?;
+    let mut loads = Loads::start(launcher, &order, options.keys, options.seconds)?;
     for round in 1..=options.rounds {
         for case in &order {
-            let sample = testbed.measure(*case).with_context(|| case.title())?;
+            let sample = loads.measure(*case).with_context(|| case.title())?;
             eprintln!("round {round}, {}: {sample}", case.title());
             samples.entry(*case).or_default().push(sample);
         }
         order.reverse();
     }
-    rows.map(|row| row.render(&samples)).collect()
+    pairs.map(|pair| pair.row(&samples)).collect()
 }

@@ -2,19 +2,17 @@
 
 mod comparison;
 
-use std::{
-    collections::BTreeMap,
-    fmt::{self, Write},
-    fs,
-    thread::available_parallelism,
-};
+use std::{collections::BTreeMap, fmt, fs, thread::available_parallelism};
 
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 pub use self::comparison::Comparison;
-use super::{request::Operation, workload::RunStats};
+use super::{
+    request::Operation,
+    table::{self, Row},
+    workload::RunStats,
+};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SuiteReport {
@@ -37,10 +35,6 @@ pub struct SuiteReport {
     pub creates: BTreeMap<String, f64>,
     /// Results outside the main comparison, grouped by section.
     pub rows: Vec<ReportRow>,
-    /// Output of `cargo bench --bench log`.
-    pub log: Option<Value>,
-    /// Output of `cargo bench --bench reads`.
-    pub point_reads: Option<Value>,
 }
 
 impl SuiteReport {
@@ -57,8 +51,6 @@ impl SuiteReport {
             batches: BTreeMap::new(),
             creates: BTreeMap::new(),
             rows: Vec::new(),
-            log: None,
-            point_reads: None,
         })
     }
 }
@@ -113,7 +105,7 @@ impl fmt::Display for SuiteReport {
         for (system, version) in &self.versions {
             write!(formatter, ", {system} {version}")?;
         }
-        writeln!(formatter, "; {} rounds of {} s, medians\n", self.rounds, self.seconds)?;
+        writeln!(formatter, "; {} rounds of {} s, medians", self.rounds, self.seconds)?;
         let sections = [
             ("Durable puts, 3 members", Operation::Puts, &self.puts),
             ("Linearizable gets, 3 members", Operation::Gets, &self.gets),
@@ -126,85 +118,60 @@ impl fmt::Display for SuiteReport {
         ];
         let mut loads = Vec::new();
         for (title, operation, comparisons) in sections.into_iter().filter(|(.., comparisons)| !comparisons.is_empty()) {
-            write_comparisons(formatter, title, comparisons)?;
+            let rows = comparisons.iter().flat_map(|(clients, comparison)| {
+                let systems = comparison.stats.iter();
+                systems.map(|(system, stats)| stats_row(system, *clients, stats))
+            });
+            write!(formatter, "\n### {title}\n{}", table::render(&COLUMNS, rows))?;
             loads.extend(comparisons.iter().map(|(clients, comparison)| (operation, *clients, comparison)));
         }
-        if let Some(table) = comparison::ratio_table(loads.into_iter()) {
-            writeln!(formatter, "{table}")?;
-        }
+        writeln!(formatter, "{}", comparison::ratio_table(loads.into_iter()))?;
         for (system, rate) in &self.creates {
             writeln!(formatter, "{system}: {rate:.0} new keys a second from 64 clients.")?;
         }
-        let mut section = "";
-        for row in &self.rows {
-            if row.section != section {
-                section = &row.section;
-                writeln!(formatter, "\n### kvfleet: {section}\n\n| what | connections {TABLE_HEADER}")?;
-            }
-            writeln!(formatter, "| {} | {} {}", row.name, row.connections, cells(&row.stats))?;
-        }
-        if let Some(log) = &self.log {
-            writeln!(formatter, "\n### The log against raw `fdatasync`\n\n{}", table(log))?;
-        }
-        if let Some(reads) = &self.point_reads {
-            writeln!(formatter, "\n### Point reads\n\n{}", table(reads))?;
+        for section in self.rows.chunk_by(|row, next| row.section == next.section) {
+            let title = section.first().map_or("", |row| &row.section);
+            let rows = section.iter().map(|row| stats_row(&row.name, row.connections, &row.stats));
+            write!(formatter, "\n### kvfleet: {title}\n{}", table::render(&COLUMNS, rows))?;
         }
         Ok(())
     }
 }
 
-const TABLE_HEADER: &str = "| req/s | p50 ms | p99 ms | p99.9 ms | errors | members' CPU µs per request | load's | MiB per member | written per byte |\n\
-                    |---|---|---|---|---|---|---|---|---|---|---|";
+const COLUMNS: [&str; 11] = [
+    "what",
+    "clients",
+    "req/s",
+    "p50 ms",
+    "p99 ms",
+    "p99.9 ms",
+    "errors",
+    "members' CPU µs per request",
+    "load's",
+    "MiB per member",
+    "written per byte",
+];
 
-fn write_comparisons(formatter: &mut fmt::Formatter<'_>, title: &str, comparisons: &BTreeMap<usize, Comparison>) -> fmt::Result {
-    writeln!(formatter, "### {title}\n\n| system | clients {TABLE_HEADER}")?;
-    for (clients, comparison) in comparisons {
-        for (system, stats) in &comparison.stats {
-            writeln!(formatter, "| {system} | {clients} {}", cells(stats))?;
-        }
-    }
-    writeln!(formatter)
-}
-
-fn cells(stats: &RunStats) -> String {
-    let written = stats.written_per_stored.map_or_else(String::new, |written| format!("{written:.1}"));
-    format!(
-        "| {:.0} | {:.2} | {:.2} | {:.2} | {} | {:.0} | {:.0} | {} | {written} |",
-        stats.rate,
-        stats.p50_ms,
-        stats.p99_ms,
-        stats.p999_ms,
-        stats.failed(),
-        stats.members_cpu() * 1e3,
-        stats.load_cpu_per_1000 * 1e3,
-        stats.largest_resident() >> 20,
-    )
-}
-
-/// Renders the `rows` of another benchmark's JSON output, an array of objects with the same fields, as a Markdown table.
-fn table(json: &Value) -> String {
-    let mut out = String::new();
-    let rows = json.get("rows").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-    for (number, row) in rows.iter().filter_map(Value::as_object).enumerate() {
-        if number == 0 {
-            let names: Vec<&str> = row.keys().map(String::as_str).collect();
-            let _ = writeln!(out, "| {} |\n|{}", names.join(" | "), "---|".repeat(names.len()));
-        }
-        let cells: Vec<String> = row
-            .values()
-            .map(|cell| match cell.as_f64() {
-                Some(number) if number.fract() == 0.0 || number.abs() >= 100.0 => format!("{number:.0}"),
-                Some(number) => format!("{number:.2}"),
-                None => cell.as_str().unwrap_or_default().to_owned(),
-            })
-            .collect();
-        let _ = writeln!(out, "| {} |", cells.join(" | "));
-    }
-    out
+fn stats_row(name: &str, clients: usize, stats: &RunStats) -> Row {
+    vec![
+        name.to_owned(),
+        clients.to_string(),
+        format!("{:.0}", stats.rate),
+        format!("{:.2}", stats.p50_ms),
+        format!("{:.2}", stats.p99_ms),
+        format!("{:.2}", stats.p999_ms),
+        stats.failed().to_string(),
+        format!("{:.0}", stats.members_cpu() * 1e3),
+        format!("{:.0}", stats.load_cpu_per_1000 * 1e3),
+        (stats.largest_resident() >> 20).to_string(),
+        stats.written_per_stored.map_or_else(String::new, |written| format!("{written:.1}")),
+    ]
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
     use crate::cluster::System;
 
@@ -238,25 +205,24 @@ mod tests {
         assert_eq!(comparison.stats["kvfleet"].failed(), 7);
         let report = SuiteReport {
             puts: BTreeMap::from([(64, comparison)]),
-            log: Some(serde_json::json!({"ratio": 0.9, "rows": [{"writers": 64, "ratio": 0.91}]})),
             ..SuiteReport::new(3, 5).unwrap()
         };
         let json = serde_json::to_value(&report).unwrap();
-        // External consumers depend on these paths.
         for (path, expected) in [
             ("/puts/64/kvfleet", 200.0),
             ("/puts/64/etcd", 50.0),
             ("/puts/64/ratio", 4.0),
             ("/puts/64/p99_ratio", 0.5),
             ("/puts/64/of_redis", 0.5),
-            ("/log/ratio", 0.9),
         ] {
             assert_eq!(json.pointer(path).and_then(Value::as_f64), Some(expected), "{path} in {json}");
         }
         let text = report.to_string();
-        for line in ["| put | 64 | etcd | **4.00** | 2.00 to 5.00 | 0.50 |", "| 0.91 | 64 |"] {
+        for line in [
+            "| put | 64 | etcd | **4.00** | 2.00 to 5.00 | 0.50 |",
+            "| kvfleet | 64 | 200 | 0.00 | 3.00 | 0.00 | 7 |",
+        ] {
             assert!(text.contains(line), "{line} is not in\n{text}");
         }
-        assert!(text.contains("| kvfleet | 64 | 200 | 0.00 | 3.00 | 0.00 | 7 |"), "{text}");
     }
 }

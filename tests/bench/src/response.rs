@@ -1,6 +1,9 @@
 //! Minimal HTTP/1.1 response parser that extracts only the status and the length.
 
+mod error;
 pub mod redis;
+
+pub use self::error::MalformedResponse;
 
 /// Status and size of a complete response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,10 +14,6 @@ pub struct ParsedResponse {
     /// Length of head and body in bytes.
     pub length: usize,
 }
-
-#[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("the response has no valid status line or length")]
-pub struct MalformedResponse;
 
 /// Parses the response at the start of `bytes`. Returns `None` while it is incomplete.
 pub fn parse(bytes: &[u8]) -> Result<Option<ParsedResponse>, MalformedResponse> {

@@ -1,5 +1,4 @@
 //! The full benchmark suite: the comparison with the [`peers`], and then the variants of kvfleet, each in several rounds.
-//!
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -21,10 +20,10 @@ pub struct SuiteOptions {
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
     pub connections: Vec<usize>,
     /// Number of runs per workload. The median is reported.
-    #[arg(long, env = "BENCH_ROUNDS", default_value_t = 3)]
+    #[arg(long, default_value_t = 3)]
     pub rounds: u32,
     /// Duration of each run in seconds.
-    #[arg(long, env = "BENCH_SECONDS", default_value_t = 5)]
+    #[arg(long, default_value_t = 5)]
     pub seconds: u64,
     /// Number of distinct keys.
     #[arg(long, default_value_t = 100_000)]

@@ -1,9 +1,25 @@
 //! A table of ratios between a load and its baseline, and whether each meets its target.
 
-use crate::{compare::Ratio, workload::median};
+use crate::{
+    compare::Ratio,
+    table::{self, Row},
+    workload::median,
+};
 
-pub const HEADER: &str = "| load | baseline | metric | value | baseline's value | ratio | target | result |\n\
-                          |---|---|---|---|---|---|---|---|";
+/// Renders the rows of [`Comparison`].
+pub fn table(rows: impl IntoIterator<Item = Row>) -> String {
+    let columns = [
+        "load",
+        "baseline",
+        "metric",
+        "value",
+        "baseline's value",
+        "ratio",
+        "target",
+        "result",
+    ];
+    table::render(&columns, rows)
+}
 
 #[derive(Clone, Copy)]
 pub enum Target {
@@ -20,37 +36,35 @@ pub struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// Like [`Comparison::render`], with the ratio of the medians.
-    pub fn render_medians(&self, rounds: &[(f64, f64)]) -> String {
+    /// Like [`Comparison::row`], with the ratio of the medians.
+    pub fn row_of_medians(&self, rounds: &[(f64, f64)]) -> Row {
         let (values, baselines): (Vec<_>, Vec<_>) = rounds.iter().copied().unzip();
         if values.iter().chain(&baselines).all(|value| value.is_normal()) {
-            self.render(&[(median(values), median(baselines))])
+            self.row(&[(median(values), median(baselines))])
         } else {
-            self.render(rounds)
+            self.row(rounds)
         }
     }
 
-    /// Renders the row from each round's value and baseline.
-    pub fn render(&self, rounds: &[(f64, f64)]) -> String {
+    /// Builds the row from each round's value and baseline.
+    pub fn row(&self, rounds: &[(f64, f64)]) -> Row {
         let (values, baselines): (Vec<_>, Vec<_>) = rounds.iter().copied().unzip();
         let ratio = Ratio::from_pairs(rounds.iter().copied());
-        let result = |is_met| if is_met { "met" } else { "**missed**" };
-        let verdict = match self.target {
+        let verdict = |is_met| if is_met { "met" } else { "**missed**" };
+        let (target, result) = match self.target {
             // The ratio omits such a round, which would hide a stall.
-            _ if !values.iter().chain(&baselines).all(|value| value.is_normal()) => "| **invalid**: a round had no sample".to_owned(),
-            Some(Target::AtLeast(limit)) => format!("≥ {limit} | {}", result(ratio.mean >= limit)),
-            Some(Target::AtMost(limit)) => format!("≤ {limit} | {}", result(ratio.mean <= limit)),
-            None => "|".to_owned(),
+            _ if !values.iter().chain(&baselines).all(|value| value.is_normal()) => (String::new(), "**invalid**: a round had no sample"),
+            Some(Target::AtLeast(limit)) => (format!("≥ {limit}"), verdict(ratio.mean >= limit)),
+            Some(Target::AtMost(limit)) => (format!("≤ {limit}"), verdict(ratio.mean <= limit)),
+            None => (String::new(), ""),
         };
         let ratio = match rounds {
             [_] => format!("{:.3}", ratio.mean),
             _ => ratio.to_string(),
         };
         let medians = [values, baselines].map(median);
-        let medians = medians.map(|value| format!("{value:.*}", if value < 100.0 { 2 } else { 0 }));
-        let Comparison {
-            load, baseline, metric, ..
-        } = self;
-        format!("| {load} | {baseline} | {metric} | {} | {ratio} | {verdict} |", medians.join(" | "))
+        let [value, baseline] = medians.map(|value| format!("{value:.*}", if value < 100.0 { 2 } else { 0 }));
+        let cells = [self.load, self.baseline, self.metric, &value, &baseline, &ratio, &target, result];
+        cells.map(str::to_owned).into()
     }
 }

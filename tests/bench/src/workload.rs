@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     cluster::{Cluster, System},
     disk,
-    load::{self, Load, LoadMode},
+    load::{self, Callers, Load, LoadMode},
     request::{Operation, PUSH_BATCH, Template, TenantAuth},
 };
 
@@ -188,8 +188,7 @@ pub fn prepare(cluster: &mut Cluster, operation: Operation, keys: usize) -> Resu
             mode: LoadMode::EachKey,
         };
         for _ in 0..elements.div_ceil(PUSH_BATCH) {
-            let (totals, ..) = load::run(&load, || Ok(()))?;
-            ensure!(totals.errors.is_empty(), "creating lists: {:?}", totals.errors);
+            load::run_checked(&load, &Callers::default())?;
         }
     }
     cluster.wait_idle()?;

@@ -5,9 +5,9 @@
 mod case;
 mod floor;
 mod network;
+mod results;
 pub mod sandbox;
-mod table;
-mod testbed;
+mod subject;
 mod variant;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -18,8 +18,8 @@ use clap::{ValueEnum, value_parser};
 use self::{
     case::{Case, Interface},
     floor::Floor,
-    table::{Results, Run},
-    testbed::Testbed,
+    results::{Results, Run},
+    subject::Subject,
     variant::Variant,
 };
 use crate::{launcher::Launcher, redis_port::parse_seconds};
@@ -79,7 +79,7 @@ pub fn run(launcher: &Launcher, options: &ZoneOptions) -> Result<()> {
         ..launcher.clone()
     };
     network::start_loopback()?;
-    let mut testbeds = start_testbeds(&launcher, options, &runs)?;
+    let mut subjects = start_subjects(&launcher, options, &runs)?;
     let relay = network::start_delay(&directory, Duration::from_micros(options.round_trip_us))?;
 
     let mut results = Results::default();
@@ -91,8 +91,8 @@ pub fn run(launcher: &Launcher, options: &ZoneOptions) -> Result<()> {
         results.floors.push(Floor::measure(&directory)?);
         for run in &runs {
             let title = results.title(*run);
-            let testbed = testbeds.get_mut(&testbed_key(*run)).context("the system was not started")?;
-            let sample = testbed.measure(run.interface, run.case, options.seconds, &relay);
+            let subject = subjects.get_mut(&subject_key(*run)).context("the system was not started")?;
+            let sample = subject.measure(run.interface, run.case, options.seconds, &relay);
             let sample = sample.with_context(|| title.clone())?;
             eprintln!(
                 "round {round}, {title}: {:.0}/s, p50 {:.2} ms, p99 {:.2}",
@@ -103,12 +103,12 @@ pub fn run(launcher: &Launcher, options: &ZoneOptions) -> Result<()> {
         runs.reverse();
     }
 
-    println!("{}", results.render());
+    print!("{}", results.render());
     Ok(())
 }
 
 /// Both ports of a variant use the same cluster.
-fn testbed_key(run: Run) -> (Interface, usize) {
+fn subject_key(run: Run) -> (Interface, usize) {
     let interface = if run.interface.is_kvfleet() {
         Interface::Rest
     } else {
@@ -117,20 +117,20 @@ fn testbed_key(run: Run) -> (Interface, usize) {
     (interface, run.variant)
 }
 
-fn start_testbeds(launcher: &Launcher, options: &ZoneOptions, runs: &[Run]) -> Result<BTreeMap<(Interface, usize), Testbed>> {
-    let mut testbeds = BTreeMap::new();
+fn start_subjects(launcher: &Launcher, options: &ZoneOptions, runs: &[Run]) -> Result<BTreeMap<(Interface, usize), Subject>> {
+    let mut subjects = BTreeMap::new();
     for run in runs {
-        if testbeds.contains_key(&testbed_key(*run)) {
+        if subjects.contains_key(&subject_key(*run)) {
             continue;
         }
-        let testbed = match run.interface {
+        let subject = match run.interface {
             Interface::Rest | Interface::Port => {
-                Testbed::kvfleet(launcher, &options.variants.get(run.variant).cloned().unwrap_or_default())?
+                Subject::kvfleet(launcher, &options.variants.get(run.variant).cloned().unwrap_or_default())?
             }
-            Interface::Etcd => Testbed::etcd(launcher)?,
-            Interface::Redis => Testbed::redis(launcher)?,
+            Interface::Etcd => Subject::etcd(launcher)?,
+            Interface::Redis => Subject::redis(launcher)?,
         };
-        testbeds.insert(testbed_key(*run), testbed);
+        subjects.insert(subject_key(*run), subject);
     }
-    Ok(testbeds)
+    Ok(subjects)
 }

@@ -236,7 +236,7 @@ impl Drop for FaultCluster {
 }
 
 /// Creates an empty cgroup with a limit of `bytes`. Requires root.
-pub fn memory_cgroup(bytes: u64) -> Result<MemoryCgroup> {
+fn memory_cgroup(bytes: u64) -> Result<MemoryCgroup> {
     static CREATED: AtomicU32 = AtomicU32::new(0);
     cleanup::remove_orphan_cgroups();
     let number = CREATED.fetch_add(1, Ordering::Relaxed);

@@ -11,13 +11,19 @@ use std::{
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use super::{AdminTenant, alternate, call, load_of, measure};
-use crate::{cluster::Cluster, compare::Ratio, load::Callers, request::Operation, workload::median};
+use super::measure::{alternate, call, load_of};
+use crate::{
+    cluster::Cluster,
+    compare::Ratio,
+    load::{self, Callers},
+    request::Operation,
+    workload::median,
+};
 
 const RATE: u32 = 200;
 const DURATION: Duration = Duration::from_secs(2);
 
-pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> Result<()> {
+pub(super) fn run(cluster: &Cluster, tenants: &[String], rounds: usize) -> Result<()> {
     let resident = || Ok::<_, anyhow::Error>(cluster.usage()?.get(cluster.leader).context("no leader")?.resident);
     let mut statuses = BTreeMap::new();
     let mut growth = 0;
@@ -30,7 +36,7 @@ pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> 
             let port = cluster.address.port();
             thread::scope(|scope| {
                 let flood = scope.spawn(|| flood(port, tenants, &is_done));
-                let stats = measure(&load, &callers);
+                let stats = load::run_checked(&load, &callers);
                 let during = resident();
                 is_done.store(true, Ordering::Relaxed);
                 for status in flood.join().unwrap_or_default() {
@@ -43,7 +49,7 @@ pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> 
                 stats
             })
         };
-        let pairs = alternate(rounds / 2, || measure(&load, &callers), flooded)?;
+        let pairs = alternate(rounds / 2, || load::run_checked(&load, &callers), flooded)?;
         let p99 = pairs
             .iter()
             .map(|(flooded, quiet)| (flooded.latencies.quantile_ms(0.99), quiet.latencies.quantile_ms(0.99)));
@@ -62,7 +68,7 @@ pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> 
 }
 
 /// Starts logins at a fixed rate until `is_done`, each on its own thread and connection. Returns their statuses once all have ended.
-fn flood(port: u16, tenants: &[AdminTenant], is_done: &AtomicBool) -> Vec<String> {
+fn flood(port: u16, tenants: &[String], is_done: &AtomicBool) -> Vec<String> {
     thread::scope(|scope| {
         let started = Instant::now();
         let mut attempts = Vec::new();
@@ -71,7 +77,7 @@ fn flood(port: u16, tenants: &[AdminTenant], is_done: &AtomicBool) -> Vec<String
             if is_done.load(Ordering::Relaxed) {
                 break;
             }
-            let body = json!({"tenant": tenant.name, "username": format!("u{}", fastrand::u64(..)), "password": "not the password"});
+            let body = json!({"tenant": tenant, "username": format!("u{}", fastrand::u64(..)), "password": "not the password"});
             attempts.push(
                 scope.spawn(move || match call(port, "POST /api/v1/auth/login", "", &body.to_string()) {
                     Ok(_) => "200".to_owned(),

@@ -1,21 +1,21 @@
 //! Compares requests with a grant's password to those with the tenant's own token, on both ports.
 
-use std::{io::Write, net::SocketAddr, time::Duration};
+use std::{io::Write, time::Duration};
 
 use anyhow::Result;
+use kvfleet_harness::cluster::Port;
 use tempfile::NamedTempFile;
 
-use super::{KEYS, call, compare_loads, load_of, measure};
+use super::measure::{CONNECTIONS, KEYS, call, compare_rates, load_of};
 use crate::{
     cluster::{Cluster, poll_until},
     kvfleet,
-    load::{Callers, Load, LoadMode},
-    request::{KEY_PLACEHOLDER, Operation, Template, TenantAuth, VALUE_PLACEHOLDER},
+    load::{self, Callers, Load, LoadMode},
+    request::{Operation, Template, TenantAuth},
 };
 
 const TENANT: &str = "shop";
 const PASSWORD: &str = "shop_5f0c9a7e31b84d26c8e1a3f7b9d04e62";
-const CONNECTIONS: usize = 64;
 
 /// Returns the tenant's entry in the tenants file, and the file with its password, which the members read when they start.
 pub(super) fn tenant() -> Result<(String, NamedTempFile)> {
@@ -25,9 +25,9 @@ pub(super) fn tenant() -> Result<(String, NamedTempFile)> {
     Ok((format!("- {{name: {TENANT}, grants: [{grant}]}}\n"), file))
 }
 
-/// `redis` is the leader's Redis port.
-pub(super) fn run(cluster: &mut Cluster, redis: SocketAddr, rounds: usize) -> Result<()> {
+pub(super) fn run(cluster: &mut Cluster, rounds: usize) -> Result<()> {
     let rest = cluster.address;
+    let redis = cluster.leader_address(Port::Redis);
     poll_until("kvfleet accepts the password", &mut cluster.members, || {
         call(rest.port(), "GET /api/v1/whoami", PASSWORD, "").ok()
     })?;
@@ -38,7 +38,7 @@ pub(super) fn run(cluster: &mut Cluster, redis: SocketAddr, rounds: usize) -> Re
         mode: LoadMode::EachKey,
         ..load_of(cluster, Operation::Puts, CONNECTIONS, Duration::ZERO)
     };
-    measure(&fill, &Callers::default())?;
+    load::run_checked(&fill, &Callers::default())?;
     let compare = |label: &str, address, template: &dyn Fn(&str) -> Template| {
         cluster.wait_idle()?;
         let run = |token, duration| {
@@ -47,10 +47,10 @@ pub(super) fn run(cluster: &mut Cluster, redis: SocketAddr, rounds: usize) -> Re
                 template: template(token),
                 ..load_of(cluster, Operation::Gets, CONNECTIONS, duration)
             };
-            measure(&load, &Callers::default())
+            load::run_checked(&load, &Callers::default())
         };
         let label = format!("a password relative to the own token, {label}");
-        compare_loads(
+        compare_rates(
             &label,
             rounds,
             |duration| run(token.as_str(), duration),
@@ -60,13 +60,9 @@ pub(super) fn run(cluster: &mut Cluster, redis: SocketAddr, rounds: usize) -> Re
     for operation in [Operation::Any, Operation::Gets, Operation::Puts] {
         compare(&format!("{operation:?}"), rest, &|token| over_rest(operation, token))?;
     }
-    let set = Template::redis_pipelines(&[&[b"SET", KEY_PLACEHOLDER, VALUE_PLACEHOLDER]], 1, KEYS);
+    let set = Template::redis_sets(1, KEYS);
     for (label, template) in [("Redis GET", Template::redis(Operation::Gets, KEYS)), ("Redis SET", set)] {
-        compare(label, redis, &|token| {
-            let mut template = template.clone();
-            template.password = Some(token.to_owned());
-            template
-        })?;
+        compare(label, redis, &|token| template.clone().with_password(token))?;
     }
     Ok(())
 }

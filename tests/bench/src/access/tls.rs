@@ -12,8 +12,12 @@ use rustls::{
     pki_types::{CertificateDer, pem::PemObject},
 };
 
-use super::{compare_rates, load_of, measure};
-use crate::{cluster::Cluster, load::Callers, request::Operation};
+use super::measure::{CONNECTIONS, compare_rates, load_of};
+use crate::{
+    cluster::Cluster,
+    load::{self, Callers},
+    request::Operation,
+};
 
 pub(super) fn run(cluster: &Cluster, group: &GroupConfig, rounds: usize) -> Result<()> {
     let mut roots = RootCertStore::empty();
@@ -26,9 +30,16 @@ pub(super) fn run(cluster: &Cluster, group: &GroupConfig, rounds: usize) -> Resu
     };
     group.set_tls_mode(TlsMode::Optional)?;
     let probe = load_of(cluster, Operation::Any, 1, Duration::from_millis(100));
-    wait::blocking(Duration::from_secs(30), || measure(&probe, &encrypted).ok())?;
+    wait::blocking(Duration::from_secs(30), || load::run_checked(&probe, &encrypted).ok())?;
     for operation in [Operation::Any, Operation::Gets, Operation::Puts] {
-        compare_rates("TLS relative to plain", cluster, operation, &Callers::default(), &encrypted, rounds)?;
+        let run = |callers: &Callers, duration| load::run_checked(&load_of(cluster, operation, CONNECTIONS, duration), callers);
+        let label = format!("TLS relative to plain, {operation:?}");
+        compare_rates(
+            &label,
+            rounds,
+            |duration| run(&Callers::default(), duration),
+            |duration| run(&encrypted, duration),
+        )?;
     }
     group.set_tls_mode(TlsMode::Off)
 }

@@ -1,24 +1,17 @@
-//! `kvbench`: runs a single benchmark, or the whole suite (`make bench`).
-//!
-//!     cargo build --release -p kvfleet-node --bin kvnode && cargo build --release -p kvfleet-bench --bin kvbench
-//!     target/release/kvbench puts --connections 64 --seconds 5 --system kvfleet
+//! `kvbench`: runs a single benchmark, or the whole suite. `make bench ARGS='puts --connections 64'` builds and runs it.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use kvfleet_bench::{
-    access, backup, bare, bulk,
+    access, backup, bare,
     cluster::System,
-    collections, compare, feeds,
+    collections, compare, isolation,
     kvfleet::TenantKind,
     large,
     launcher::Launcher,
-    migration, moves, neighbours,
+    moves,
     peers::{self, PeerOptions},
     redis_port,
     request::Operation,
@@ -28,7 +21,6 @@ use kvfleet_bench::{
     workload::{self, Workload},
     zones,
 };
-use serde_json::Value;
 
 #[derive(Parser)]
 struct Arguments {
@@ -68,23 +60,16 @@ enum Command {
     ListsOf100000(SingleArgs),
     /// Deletes of existing records, once per record (kvfleet).
     Deletes(SingleArgs),
-    /// A hot key, mass expiry, and export and import of a million records.
-    Neighbours(WithLauncher<neighbours::NeighbourOptions>),
     /// Latency of a light tenant beside each kind of busy neighbour, and the share of its rate that the neighbour keeps.
-    Isolation(neighbours::isolation::IsolationOptions),
-    /// Cost of TLS, tokens and logins, and the delay of a revocation (kvfleet).
+    Isolation(WithLauncher<isolation::IsolationOptions>),
+    /// Cost of TLS, of passwords and of a flood of logins (kvfleet).
     Access(WithLauncher<access::AccessOptions>),
-    /// Time, memory and side effects of a backup and a restore, and the writes lost with a cluster (kvfleet).
+    /// Time and memory of a backup and a restore (kvfleet).
     Backup(WithLauncher<backup::BackupOptions>),
-    /// Duration of moves between shards, their pause of writes, and the latency afterwards (kvfleet).
+    /// Duration of a move between shards, and its pause of writes (kvfleet).
     Moves(WithLauncher<moves::MoveOptions>),
     /// Compare `kvnode` binaries with the first one, in short alternating rounds.
-    #[command(alias = "beside")]
     Commits(CommitsArgs),
-    /// Overhead of change feeds (kvfleet).
-    Feeds(WithLauncher<feeds::FeedOptions>),
-    /// Time and memory of the migration from release 0.1.0.
-    Migration(migration::MigrationOptions),
     /// Compare kvfleet with etcd, Redis and a bare HTTP handler, and the ratios with their targets.
     Compare(WithLauncher<PeerOptions>),
     /// Compare kvfleet's Redis port with Redis, Kvrocks and REST, and the ratios with their targets.
@@ -93,11 +78,9 @@ enum Command {
     Collections(WithLauncher<collections::CollectionOptions>),
     /// Compare a member whose data exceeds its memory with one whose data is cached (needs root).
     Large(WithLauncher<large::LargeOptions>),
-    /// Speed of restores, moves and imports, relative to another build or a smaller import.
-    Bulk(WithLauncher<bulk::BulkOptions>),
     /// Latency and rate with a delay between the members, beside etcd and Redis, and the ratios with their targets (needs root).
     Zones(WithLauncher<zones::ZoneOptions>),
-    /// The whole suite, as run by `make bench`.
+    /// The whole suite, which `make bench` runs by default.
     All(All),
     /// Run the baseline HTTP server.
     #[command(name = bare::COMMAND, hide = true)]
@@ -152,7 +135,7 @@ struct CommitsArgs {
     #[arg(long, default_value_t = 64)]
     connections: usize,
     /// Number of rounds. Each loads every binary for 0.7 s.
-    #[arg(long, alias = "turns", default_value_t = 20)]
+    #[arg(long, default_value_t = 20)]
     rounds: usize,
     /// Number of distinct keys.
     #[arg(long, default_value_t = 100_000)]
@@ -176,12 +159,6 @@ struct All {
     options: SuiteOptions,
     #[command(flatten)]
     launcher: Launcher,
-    /// JSON output of `cargo bench --bench log`.
-    #[arg(long)]
-    log: Option<PathBuf>,
-    /// JSON output of `cargo bench --bench reads`.
-    #[arg(long)]
-    point_reads: Option<PathBuf>,
     /// Path of the JSON report.
     #[arg(long, default_value = "target/bench.json")]
     output: PathBuf,
@@ -219,17 +196,11 @@ fn run_command(command: Command) -> Result<()> {
         Command::ListsOf1000(args) => run(&args, Operation::ListsOf1000),
         Command::ListsOf100000(args) => run(&args, Operation::ListsOf100000),
         Command::Deletes(args) => run(&args, Operation::Deletes),
-        Command::Neighbours(WithLauncher { launcher, options }) => neighbours::run(&launcher, &options),
-        Command::Isolation(options) => neighbours::isolation::run(&options),
+        Command::Isolation(WithLauncher { launcher, options }) => isolation::run(&launcher, &options),
         Command::Access(WithLauncher { launcher, options }) => access::run(&launcher, &options),
         Command::Backup(WithLauncher { launcher, options }) => backup::run(&launcher, &options),
         Command::Moves(WithLauncher { launcher, options }) => moves::run(&launcher, &options),
         Command::Commits(args) => compare_commits(args),
-        Command::Feeds(feeds) => {
-            println!("{}", feeds::run(&feeds.launcher, &feeds.options)?);
-            Ok(())
-        }
-        Command::Migration(options) => migration::run(&options),
         Command::Compare(WithLauncher { launcher, options }) => {
             println!("{}", peers::measure(&mut peers::start(&launcher, &options)?, &options)?);
             Ok(())
@@ -237,7 +208,6 @@ fn run_command(command: Command) -> Result<()> {
         Command::Redis(WithLauncher { launcher, options }) => redis_port::run(&launcher, &options),
         Command::Collections(WithLauncher { launcher, options }) => collections::run(&launcher, &options),
         Command::Large(WithLauncher { launcher, options }) => large::run(&launcher, &options),
-        Command::Bulk(WithLauncher { launcher, options }) => bulk::run(&launcher, &options),
         Command::Zones(WithLauncher { launcher, options }) => zones::run(&launcher, &options),
         Command::All(all) => run_suite(&all),
         Command::ServeBare { port } => bare::serve(port),
@@ -301,17 +271,7 @@ fn compare_commits(args: CommitsArgs) -> Result<()> {
 }
 
 fn run_suite(all: &All) -> Result<()> {
-    let read = |path: &Path| -> Result<Value> {
-        Ok(serde_json::from_slice(
-            &fs::read(path).with_context(|| format!("cannot read {}", path.display()))?,
-        )?)
-    };
-    // Read the inputs first, so that a wrong path fails before the long run.
-    let log = all.log.as_deref().map(read).transpose()?;
-    let point_reads = all.point_reads.as_deref().map(read).transpose()?;
-    let mut report = suite::run(&all.launcher, &all.options)?;
-    report.log = log;
-    report.point_reads = point_reads;
+    let report = suite::run(&all.launcher, &all.options)?;
     fs::write(&all.output, serde_json::to_string_pretty(&report)?).with_context(|| format!("cannot write {}", all.output.display()))?;
     println!("{report}");
     Ok(())

@@ -1,20 +1,18 @@
 //! Generates and loads collections. Each element is a function of its rank, so replies can be checked without a copy of the data.
 
-use std::{
-    fmt,
-    time::{Duration, Instant},
-};
+use std::{fmt, time::Duration};
 
 use anyhow::Result;
 use fastrand::Rng;
 
-use crate::redis_client::RedisClient;
+use crate::{cluster::Cluster, redis_client::RedisClient};
 
 pub(super) const ELEMENT_BYTES: usize = 26;
 /// Keeps a command within the limit of 10,000 changed pages.
 const ELEMENTS_PER_REQUEST: usize = 1_000;
 const MAX_SCORE: u32 = 1_000_000_000;
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+/// Short, because the members of a debug build never count as idle.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -22,14 +20,6 @@ pub(super) enum Kind {
     Hash,
     List,
     Stream,
-}
-
-#[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub(super) enum Order {
-    /// Each command adds the next 1,000 names, shuffled.
-    Ranges,
-    /// Each command adds 1,000 names from the whole range, so it rewrites many more pages.
-    Random,
 }
 
 /// Displays as its key.
@@ -62,35 +52,27 @@ impl Collection {
         format!("ZADD {self} {} {}", random_score(), random_element())
     }
 
-    /// Writes all elements, and returns the time spent in requests.
-    pub(super) fn load(self, client: &mut RedisClient, order: Order) -> Result<Duration> {
-        let mut ranks: Vec<u32> = (0..self.len).collect();
-        match (self.kind, order) {
-            (Kind::List | Kind::Stream, _) => {}
-            (_, Order::Ranges) => ranks.chunks_mut(ELEMENTS_PER_REQUEST).for_each(fastrand::shuffle),
-            (_, Order::Random) => fastrand::shuffle(&mut ranks),
-        }
-        let mut elapsed = Duration::ZERO;
-        let mut report_at = PROGRESS_INTERVAL;
-        for (number, ranks) in ranks.chunks(ELEMENTS_PER_REQUEST).enumerate() {
-            if elapsed > report_at {
-                eprintln!("{self}: {} elements after {elapsed:.0?}", number * ELEMENTS_PER_REQUEST);
-                report_at += PROGRESS_INTERVAL;
+    /// Writes a collection of `len` elements. In a hash or a sorted set, each command adds the next 1,000 names, shuffled.
+    pub(super) fn load(cluster: &mut Cluster, kind: Kind, len: u32) -> Result<Self> {
+        let collection = Collection { kind, len };
+        eprintln!("loading {collection}");
+        let mut client = connect_when_idle(cluster)?;
+        let mut ranks: Vec<u32> = (0..len).collect();
+        for ranks in ranks.chunks_mut(ELEMENTS_PER_REQUEST) {
+            if matches!(kind, Kind::SortedSet | Kind::Hash) {
+                fastrand::shuffle(ranks);
             }
-            let request = self.request(ranks);
-            let started = Instant::now();
-            client.call(&request)?;
-            elapsed += started.elapsed();
+            client.call(&collection.request(ranks))?;
         }
-        let count = match self.kind {
+
+        let count = match kind {
             Kind::SortedSet => "ZCARD",
             Kind::Hash => "HLEN",
             Kind::List => "LLEN",
             Kind::Stream => "XLEN",
         };
-        client.expect(&format!("{count} {self}"), &self.len.to_string())?;
-        eprintln!("{self}: loaded in {elapsed:.1?}");
-        Ok(elapsed)
+        client.expect(&format!("{count} {collection}"), &len.to_string())?;
+        Ok(collection)
     }
 
     fn request(self, ranks: &[u32]) -> String {
@@ -102,6 +84,15 @@ impl Collection {
             Kind::Stream => each(&|_, value| format!("XADD {self} * field {value}\n")),
         }
     }
+}
+
+/// Waits until the members are idle, and connects to the current leader.
+pub(super) fn connect_when_idle(cluster: &mut Cluster) -> Result<RedisClient> {
+    if !cluster.wait_idle_for(IDLE_TIMEOUT)? {
+        eprintln!("warning: the members are still busy, which affects the next result");
+    }
+    cluster.refresh_leader()?;
+    RedisClient::connect(cluster)
 }
 
 pub(super) fn random_element() -> String {

@@ -1,4 +1,4 @@
-//! One member of kvfleet or etcd in its own memory cgroup, with its records.
+//! One member in its own memory cgroup, with its records.
 
 use std::{
     fs,
@@ -12,7 +12,7 @@ use kvfleet_harness::fault_cluster::{self, MemoryCgroup};
 
 use super::{files, slow_reads::SlowReads};
 use crate::{
-    cluster::{Cluster, System},
+    cluster::Cluster,
     kvfleet::{self, OTHER, TenantKind},
     launcher::Launcher,
     load::{self, Load, LoadMode},
@@ -25,58 +25,39 @@ const CLUSTER_ID: &str = "0b5e55ed-0000-4000-8000-000000000001";
 const FIRST_SCRUB: Duration = Duration::from_secs(11);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const LOAD_CONNECTIONS: usize = 4;
-/// By default, etcd rejects large batches, and keeps so many of them in memory that they alone exceed the limit.
-const ETCD_FLAGS: [&str; 4] = [
-    "--max-txn-ops=500",
-    "--snapshot-count=100",
-    "--snapshot-catchup-entries=100",
-    "--quota-backend-bytes=68719476736",
-];
 
-/// A program under test.
-pub(super) struct Subject {
-    pub name: &'static str,
-    pub system: System,
-    pub launcher: Launcher,
+/// The program under test, and its memory limit.
+pub(super) struct Subject<'a> {
+    pub launcher: &'a Launcher,
     pub memory_mib: u32,
 }
 
 pub(super) struct Store {
     pub cluster: Cluster,
-    /// `None` for etcd.
-    pub slow_reads: Option<SlowReads>,
+    pub slow_reads: SlowReads,
     /// Declared after `cluster`, because only an empty cgroup can be removed.
     pub cgroup: MemoryCgroup,
     started: Instant,
 }
 
-impl Subject {
+impl Subject<'_> {
     /// Starts a member that is empty, or has a copy of `kept`.
     pub fn start(&self, kept: Option<&Path>) -> Result<Store> {
-        let limit = u64::from(self.memory_mib) << 20;
-        let (cgroup, slow_reads, cluster) = if self.system == System::Etcd {
-            let cgroup = fault_cluster::memory_cgroup(limit)?;
-            let cluster = self.launcher.start_etcd(1, &ETCD_FLAGS)?;
-            cluster.members.iter().try_for_each(|member| cgroup.add(member.id()))?;
-            (cgroup, None, cluster)
-        } else {
-            let tenants = ["acme", OTHER].map(|name| TenantKind::Store.to_yaml(name)).concat();
-            let mut local = self.launcher.kvfleet_builder(1)?.id(CLUSTER_ID).tenants(&tenants).build()?;
-            let slow_reads = SlowReads::build(local.directory.path())?;
-            local.member(0).data = local.path("data");
-            let member = local.member(0);
-            if let Some(kept) = kept {
-                files::copy_uncached(kept, &member.data)?;
-            }
-            member.env.extend(slow_reads.env.clone());
-            let cgroup = fault_cluster::confine(member, limit, None)?;
-            let (cluster, _) = kvfleet::start(local, TenantKind::Store)?;
-            ensure!(
-                slow_reads.reads()? > 0,
-                "cannot intercept the reads: use a dynamically linked kvnode, and a --directory on ext4 or XFS"
-            );
-            (cgroup, Some(slow_reads), cluster)
-        };
+        let tenants = ["acme", OTHER].map(|name| TenantKind::Store.to_yaml(name)).concat();
+        let mut local = self.launcher.kvfleet_builder(1)?.id(CLUSTER_ID).tenants(&tenants).build()?;
+        let slow_reads = SlowReads::build(local.directory.path())?;
+        local.member(0).data = local.path("data");
+        let member = local.member(0);
+        if let Some(kept) = kept {
+            files::copy_uncached(kept, &member.data)?;
+        }
+        member.env.extend(slow_reads.env.clone());
+        let cgroup = fault_cluster::confine(member, u64::from(self.memory_mib) << 20, None)?;
+        let (cluster, _) = kvfleet::start(local, TenantKind::Store)?;
+        ensure!(
+            slow_reads.reads()? > 0,
+            "cannot intercept the reads: use a dynamically linked kvnode, and a --directory on ext4 or XFS"
+        );
         Ok(Store {
             cluster,
             slow_reads,
@@ -85,12 +66,12 @@ impl Subject {
         })
     }
 
-    /// Starts a member with this many records. kvfleet's are written only once for each directory `keep`.
+    /// Starts a member with this many records. They are written only once for each directory `keep`.
     pub fn start_loaded(&self, records: usize, keep: Option<&Path>) -> Result<Store> {
-        let Some(keep) = keep.filter(|_| self.system == System::Kvfleet) else {
+        let Some(keep) = keep else {
             return self.load(records);
         };
-        let kept = keep.join(format!("{}-{records}", self.name));
+        let kept = keep.join(format!("kvfleet-{records}"));
         if !kept.exists() {
             fs::create_dir_all(keep).with_context(|| format!("--keep: cannot create {}", keep.display()))?;
             let mut store = self.load(records)?;
@@ -100,7 +81,7 @@ impl Subject {
             }
             files::keep(&store.cluster.directory.path().join("data"), &kept)?;
         }
-        eprintln!("{}: copying {}", self.name, kept.display());
+        eprintln!("copying {}", kept.display());
         self.start(Some(&kept))
     }
 
@@ -114,34 +95,27 @@ impl Subject {
             mode: LoadMode::EachKey,
         };
         let result = load::run(&load, || Ok(Instant::now()));
-        let failure = format!("{} cannot load {records} records in {} MiB", self.name, self.memory_mib);
+        let failure = format!("cannot load {records} records in {} MiB", self.memory_mib);
         for member in &mut store.cluster.members {
             member.ensure_running().context(failure.clone())?;
         }
         let (stats, start, end) = result?;
         ensure!(stats.errors.is_empty(), "{failure}: {:?}", stats.errors);
-        eprintln!("{}: loaded {records} records in {:.1?}", self.name, end - start);
+        eprintln!("loaded {records} records in {:.1?}", end - start);
         Ok(store)
     }
 }
 
 impl Store {
     pub fn batches(&self) -> Template {
-        match self.cluster.system {
-            System::Etcd => Template::etcd_large_batches(),
-            _ => Template::large_batches(&TenantAuth {
-                name: "acme",
-                token: &self.cluster.token,
-            }),
-        }
+        Template::large_batches(&TenantAuth {
+            name: "acme",
+            token: &self.cluster.token,
+        })
     }
 
     pub fn pid(&self) -> Result<u32> {
         Ok(self.cluster.members.first().context("the store has no member")?.id())
-    }
-
-    pub fn set_read_latency(&self, latency: Duration) -> Result<()> {
-        self.slow_reads.iter().try_for_each(|reads| reads.set_latency(latency))
     }
 
     pub fn wait_for_first_scrub(&self) -> Result<()> {

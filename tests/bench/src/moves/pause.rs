@@ -11,10 +11,10 @@ use std::{
 use anyhow::{Result, ensure};
 use kvfleet_harness::{cluster::Port, wait::TIMEOUT};
 
-use super::testbed::{TENANT, Testbed};
+use super::shards::TwoShards;
 use crate::{
     histogram::Latencies,
-    load::{Client, Outcome},
+    load::{Client, LoadMode, Outcome},
     request::{Operation, Template},
 };
 
@@ -31,44 +31,24 @@ struct Pause {
     retries: u64,
 }
 
-pub(super) fn of_moves(testbed: &Testbed, rate: u32, moves: u32) -> Result<()> {
-    testbed.each_key(TENANT, 0, Operation::Puts, RECORDS)?;
+pub(super) fn run(shards: &TwoShards, rate: u32, moves: u32) -> Result<()> {
+    shards.load(
+        0,
+        Template::kvfleet(Operation::Puts, &shards.tenant(), RECORDS),
+        64,
+        LoadMode::EachKey,
+    )?;
     let mut pauses = Vec::new();
     let mut baseline = Vec::new();
     for number in 1..=moves {
-        baseline.push(measure(testbed, rate, || Ok(()))?.0);
-        pauses.push(measure(testbed, rate, || testbed.mover(number % 2)?.finish())?.0);
+        baseline.push(measure(shards, rate, || Ok(()))?);
+        pauses.push(measure(shards, rate, || shards.move_tenant(number % 2))?);
     }
     println!(
         "pause in {moves} moves at {rate} writes/s: {} (target: p99 of 1,000 ms)",
         summary(&pauses)
     );
     println!("the same load between the moves: {}", summary(&baseline));
-    Ok(())
-}
-
-/// No mover runs until the freeze has timed out.
-pub(super) fn of_kills(testbed: &Testbed, rate: u32, kills: u32) -> Result<()> {
-    testbed.each_key(TENANT, 0, Operation::Puts, RECORDS)?;
-    let mut pauses = Vec::new();
-    for to in (1..=kills).map(|number| number % 2) {
-        let (pause, was_frozen) = measure(testbed, rate, || {
-            let mut mover = testbed.mover(to)?;
-            mover.wait_for("freeze")?;
-            let was_frozen = mover.kill()?.is_none();
-            if !was_frozen {
-                // The tenant may have left, and is then not served until the commit.
-                testbed.mover(to)?.finish()?;
-            }
-            Ok(was_frozen)
-        })?;
-        pauses.extend(was_frozen.then_some(pause));
-        testbed.mover(to)?.finish()?;
-    }
-    ensure!(!pauses.is_empty(), "every kill was too late: raise --rounds");
-    let kills = pauses.len();
-    let summary = summary(&pauses);
-    println!("pause after {kills} kills of the mover during a freeze: {summary} (target: maximum of 5,000 ms)");
     Ok(())
 }
 
@@ -81,11 +61,11 @@ fn summary(pauses: &[Pause]) -> String {
 }
 
 /// Runs `action` under load, and waits until every write that was due has been acknowledged.
-fn measure<T>(testbed: &Testbed, rate: u32, action: impl FnOnce() -> Result<T>) -> Result<(Pause, T)> {
-    let template = testbed.template(TENANT, Operation::Puts, RECORDS)?;
+fn measure(shards: &TwoShards, rate: u32, action: impl FnOnce() -> Result<()>) -> Result<Pause> {
+    let template = Template::kvfleet(Operation::Puts, &shards.tenant(), RECORDS);
     let mut clients = Vec::new();
-    for member in testbed.shards.cluster.members.iter().cycle().take(CONNECTIONS as usize) {
-        let client = testbed
+    for member in shards.members().iter().cycle().take(CONNECTIONS as usize) {
+        let client = shards
             .runtime
             .block_on(Client::connect(member.address(Port::Data), None, &template))?;
         clients.push((client, template.clone()));
@@ -98,18 +78,18 @@ fn measure<T>(testbed: &Testbed, rate: u32, action: impl FnOnce() -> Result<T>) 
         let end = Arc::clone(&end);
         let schedule = (0..).map(move |number| started + interval * (first + number * CONNECTIONS));
         let schedule = schedule.take_while(move |due| end.get().is_none_or(|end| due < end));
-        writers.push(testbed.runtime.spawn(write(client, template, schedule)));
+        writers.push(shards.runtime.spawn(write(client, template, schedule)));
     }
     thread::sleep(MARGIN);
-    let result = action()?;
+    action()?;
     end.get_or_init(|| Instant::now() + MARGIN);
     let mut total = Pause::default();
     for writer in writers {
-        let Pause { longest, retries } = testbed.runtime.block_on(writer)??;
+        let Pause { longest, retries } = shards.runtime.block_on(writer)??;
         total.longest = total.longest.max(longest);
         total.retries += retries;
     }
-    Ok((total, result))
+    Ok(total)
 }
 
 async fn write(mut client: Client, mut template: Template, schedule: impl Iterator<Item = Instant>) -> Result<Pause> {

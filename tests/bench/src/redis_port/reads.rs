@@ -10,6 +10,7 @@ use anyhow::{Result, anyhow};
 use super::server::Server;
 use crate::{
     launcher::Launcher,
+    table::Row,
     target::{Comparison, Target::AtMost},
     workload::median,
 };
@@ -19,7 +20,7 @@ const READS: [(&str, &str); 4] = [("GET a", "1"), ("HGET h f", "3"), ("MGET a b"
 const WRITERS: usize = 4;
 const DURATION: Duration = Duration::from_millis(300);
 
-pub fn compare(launcher: &Launcher, rounds: u32) -> Result<Vec<String>> {
+pub fn compare(launcher: &Launcher, rounds: u32) -> Result<Vec<Row>> {
     let server = Server::kvfleet(launcher, None)?;
     server.client()?.expect("MSET a 1 b 2\nHSET h f 3", "OK 1")?;
     let row = |(load, reply)| {
@@ -30,7 +31,7 @@ pub fn compare(launcher: &Launcher, rounds: u32) -> Result<Vec<String>> {
             metric: "median, µs",
             target: Some(AtMost(2.0)),
         };
-        Ok(comparison.render_medians(&(0..rounds).map(round).collect::<Result<Vec<_>>>()?))
+        Ok(comparison.row_of_medians(&(0..rounds).map(round).collect::<Result<Vec<_>>>()?))
     };
     READS.into_iter().map(row).collect()
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use kvfleet_harness::{cluster::Port, ports, process::Process, wait};
+use kvfleet_harness::{cluster::Port, ports, process::Process};
 use tempfile::TempDir;
 
 use crate::{
@@ -34,10 +34,7 @@ impl Server {
             .members
             .iter_mut()
             .for_each(|member| member.flags.extend(flag.map(str::to_owned)));
-        let server = Server::Kvfleet(kvfleet::start_with_redis(local)?.0);
-        // A new cluster refuses this until it has raised its feature level.
-        wait::blocking(wait::TIMEOUT, || server.client().ok()?.call("XADD probe * f v").ok())?;
-        Ok(server)
+        Ok(Server::Kvfleet(kvfleet::start_with_redis(local)?.0))
     }
 
     pub fn redis(launcher: &Launcher) -> Result<Self> {
@@ -80,7 +77,7 @@ impl Server {
     /// Returns the options of `redis-benchmark` that select this server.
     pub fn options(&self) -> String {
         match self {
-            Server::Kvfleet(cluster) => format!("-p {} -a {}", kvfleet::leader_address(cluster, Port::Redis).port(), cluster.token),
+            Server::Kvfleet(cluster) => format!("-p {} -a {}", cluster.leader_address(Port::Redis).port(), cluster.token),
             Server::Other { address, .. } => format!("-p {}", address.port()),
         }
     }

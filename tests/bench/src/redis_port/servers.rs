@@ -4,11 +4,12 @@ use std::{process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 
-use super::{server::Server, testbed::LIMITER};
+use super::{loads::LIMITER, server::Server};
 use crate::{
     launcher::{Launcher, find_tool},
     quiet::QuietTenant,
     request::redis_command,
+    table::Row,
     target::{Comparison, Target::AtLeast},
 };
 
@@ -70,7 +71,7 @@ const LOADS: [Load; 14] = [
 ];
 
 /// Returns a row for each baseline of each load whose title contains `filter`.
-pub fn compare(launcher: &Launcher, rounds: u32, duration: Duration, filter: &str, has_quiet_tenant: bool) -> Result<Vec<String>> {
+pub fn compare(launcher: &Launcher, rounds: u32, duration: Duration, filter: &str, has_quiet_tenant: bool) -> Result<Vec<Row>> {
     let loads: Vec<_> = LOADS.iter().filter(|load| load.title().contains(filter)).collect();
     ensure!(
         !loads.is_empty(),
@@ -81,7 +82,7 @@ pub fn compare(launcher: &Launcher, rounds: u32, duration: Duration, filter: &st
     let mut paged = Server::kvfleet(launcher, Some("--redis-page-above=16Ki"))?;
     let mut redis = Server::redis(launcher)?;
     let mut kvrocks = Server::kvrocks(launcher)?;
-    let mut lines = Vec::new();
+    let mut rows = Vec::new();
     for load in loads {
         let servers = [&mut default, &mut redis, &mut kvrocks, &mut paged];
         let mut runs = servers.map(|server| (server, Vec::new()));
@@ -118,10 +119,10 @@ pub fn compare(launcher: &Launcher, rounds: u32, duration: Duration, filter: &st
                 metric: "per second",
                 target: Some(AtLeast(target)),
             };
-            lines.push(comparison.render_medians(&own.iter().copied().zip(rates).collect::<Vec<_>>()));
+            rows.push(comparison.row_of_medians(&own.iter().copied().zip(rates).collect::<Vec<_>>()));
         }
     }
-    Ok(lines)
+    Ok(rows)
 }
 
 fn expand(command: &str, number: &str) -> String {

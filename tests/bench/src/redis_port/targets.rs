@@ -5,27 +5,30 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 
 use self::Metric::{GetP99, MeanLatency, PutP99, Rate};
-use super::testbed::{Case, Sample};
-use crate::target::{
-    Comparison,
-    Target::{self, AtLeast, AtMost},
+use super::case::{Case, Sample};
+use crate::{
+    table::Row,
+    target::{
+        Comparison,
+        Target::{self, AtLeast, AtMost},
+    },
 };
 
-pub const ROWS: [Row; 13] = [
-    row(Group::Set, Case::Set, Case::RedisSet, Rate, Some(AtLeast(0.9))),
-    row(Group::Set, Case::Set, Case::RestPut, Rate, Some(AtLeast(0.8))),
-    row(Group::Get, Case::Get, Case::RestGet, Rate, Some(AtLeast(0.8))),
-    row(Group::Incr, Case::Incr, Case::RedisIncr, Rate, Some(AtLeast(0.9))),
-    row(Group::Incr, Case::Incr, Case::Set, Rate, Some(AtLeast(0.8))),
-    row(Group::Limiter, Case::Limiter, Case::Set, Rate, Some(AtLeast(0.5))),
-    row(Group::Pipelines, Case::Pipelines, Case::RedisPipelines, Rate, Some(AtLeast(0.5))),
-    row(Group::Latency, Case::OnePipeline, Case::OneSet, MeanLatency, Some(AtMost(3.0))),
-    row(Group::Follower, Case::FollowerSet, Case::Set, Rate, None),
-    row(Group::Neighbour, Case::BesideScript, Case::Alone, GetP99, Some(AtMost(2.0))),
-    row(Group::Neighbour, Case::BesideScript, Case::Alone, PutP99, Some(AtMost(2.0))),
+pub const PAIRS: [Pair; 13] = [
+    pair(Group::Set, Case::Set, Case::RedisSet, Rate, Some(AtLeast(0.9))),
+    pair(Group::Set, Case::Set, Case::RestPut, Rate, Some(AtLeast(0.8))),
+    pair(Group::Get, Case::Get, Case::RestGet, Rate, Some(AtLeast(0.8))),
+    pair(Group::Incr, Case::Incr, Case::RedisIncr, Rate, Some(AtLeast(0.9))),
+    pair(Group::Incr, Case::Incr, Case::Set, Rate, Some(AtLeast(0.8))),
+    pair(Group::Limiter, Case::Limiter, Case::Set, Rate, Some(AtLeast(0.5))),
+    pair(Group::Pipelines, Case::Pipelines, Case::RedisPipelines, Rate, Some(AtLeast(0.5))),
+    pair(Group::Latency, Case::OnePipeline, Case::OneSet, MeanLatency, Some(AtMost(3.0))),
+    pair(Group::Follower, Case::FollowerSet, Case::Set, Rate, None),
+    pair(Group::Neighbour, Case::BesideScript, Case::Alone, GetP99, Some(AtMost(2.0))),
+    pair(Group::Neighbour, Case::BesideScript, Case::Alone, PutP99, Some(AtMost(2.0))),
     // The targets of atomic batches in `kvbench isolation`.
-    row(Group::Neighbour, Case::BesidePipelines, Case::Alone, GetP99, Some(AtMost(3.0))),
-    row(Group::Neighbour, Case::BesidePipelines, Case::Alone, PutP99, Some(AtMost(6.0))),
+    pair(Group::Neighbour, Case::BesidePipelines, Case::Alone, GetP99, Some(AtMost(3.0))),
+    pair(Group::Neighbour, Case::BesidePipelines, Case::Alone, PutP99, Some(AtMost(6.0))),
 ];
 
 /// The rows that one value of `--only` selects.
@@ -66,7 +69,7 @@ impl Metric {
     }
 }
 
-pub struct Row {
+pub struct Pair {
     pub group: Group,
     pub case: Case,
     pub baseline: Case,
@@ -74,8 +77,8 @@ pub struct Row {
     target: Option<Target>,
 }
 
-const fn row(group: Group, case: Case, baseline: Case, metric: Metric, target: Option<Target>) -> Row {
-    Row {
+const fn pair(group: Group, case: Case, baseline: Case, metric: Metric, target: Option<Target>) -> Pair {
+    Pair {
         group,
         case,
         baseline,
@@ -84,9 +87,9 @@ const fn row(group: Group, case: Case, baseline: Case, metric: Metric, target: O
     }
 }
 
-impl Row {
-    /// Renders the row from the samples of all rounds.
-    pub fn render(&self, samples: &BTreeMap<Case, Vec<Sample>>) -> Result<String> {
+impl Pair {
+    /// Builds the row from the samples of all rounds.
+    pub fn row(&self, samples: &BTreeMap<Case, Vec<Sample>>) -> Result<Row> {
         let values = |case| -> Option<Vec<f64>> { samples.get(&case)?.iter().map(|sample| self.metric.of(sample)).collect() };
         let (values, baselines) = values(self.case).zip(values(self.baseline)).context("a metric was not measured")?;
         let comparison = Comparison {
@@ -100,7 +103,7 @@ impl Row {
             },
             target: self.target,
         };
-        Ok(comparison.render(&values.into_iter().zip(baselines).collect::<Vec<_>>()))
+        Ok(comparison.row(&values.into_iter().zip(baselines).collect::<Vec<_>>()))
     }
 }
 
@@ -125,9 +128,9 @@ mod tests {
             (Group::Latency, 33.0, "missed"),
             (Group::Latency, 0.0, "invalid"),
         ] {
-            let row = ROWS.iter().find(|row| row.group == group).unwrap();
-            let samples = BTreeMap::from([(row.case, sample(rate)), (row.baseline, sample(100.0))]);
-            let text = row.render(&samples).unwrap();
+            let pair = PAIRS.iter().find(|pair| pair.group == group).unwrap();
+            let samples = BTreeMap::from([(pair.case, sample(rate)), (pair.baseline, sample(100.0))]);
+            let text = pair.row(&samples).unwrap().join(" | ");
             assert!(text.contains(expected), "{text}");
         }
     }

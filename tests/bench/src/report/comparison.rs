@@ -1,10 +1,15 @@
 //! The results of all systems for one workload, and the table of kvfleet's ratios to them, with the project's targets.
 
-use std::{collections::BTreeMap, fmt::Write};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{cluster::System, request::Operation, workload::RunStats};
+use crate::{
+    cluster::System,
+    request::Operation,
+    table::{self, Row},
+    workload::RunStats,
+};
 
 /// Results of all systems for one workload. A rate or ratio of 0 means that the system was not measured.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -66,9 +71,16 @@ impl Comparison {
     }
 }
 
-const RATIO_HEADER: &str = "### Ratios and targets\n\n\
-                      | load | clients | kvfleet over | rate | range of the rounds | p99 | target | result |\n\
-                      |---|---|---|---|---|---|---|---|\n";
+const COLUMNS: [&str; 8] = [
+    "load",
+    "clients",
+    "kvfleet over",
+    "rate",
+    "range of the rounds",
+    "p99",
+    "target",
+    "result",
+];
 
 /// Returns the lowest ratio of kvfleet's rate to that of `peer` that meets the target, if there is one.
 fn target(operation: Operation, clients: usize, peer: System) -> Option<f64> {
@@ -82,20 +94,16 @@ fn target(operation: Operation, clients: usize, peer: System) -> Option<f64> {
     }
 }
 
-/// Renders one row for each load and each system that was measured beside kvfleet. Returns `None` if there are none.
-pub fn ratio_table<'a>(loads: impl Iterator<Item = (Operation, usize, &'a Comparison)>) -> Option<String> {
-    let mut rows = String::new();
-    for (operation, clients, comparison) in loads {
-        for peer in [System::Etcd, System::Redis, System::Bare] {
-            if let Some(cells) = cells(comparison, peer, target(operation, clients, peer)) {
-                let _ = writeln!(rows, "| {} | {clients} | {} | {cells} |", operation.title(), peer.name());
-            }
-        }
-    }
-    (!rows.is_empty()).then(|| format!("{RATIO_HEADER}{rows}"))
+/// Renders one row for each load and each system that was measured beside kvfleet.
+pub fn ratio_table<'a>(loads: impl Iterator<Item = (Operation, usize, &'a Comparison)>) -> String {
+    let rows = loads.flat_map(|(operation, clients, comparison)| {
+        [System::Etcd, System::Redis, System::Bare].map(|peer| ratio_row(operation, clients, comparison, peer))
+    });
+    table::render(&COLUMNS, rows.flatten())
 }
 
-fn cells(comparison: &Comparison, peer: System, target: Option<f64>) -> Option<String> {
+fn ratio_row(operation: Operation, clients: usize, comparison: &Comparison, peer: System) -> Option<Row> {
+    let target = target(operation, clients, peer);
     let failed = comparison.stats(System::Kvfleet)?.failed() + comparison.stats(peer)?.failed();
     let rate = comparison.ratio_over(peer, |stats| stats.rate).unwrap_or(f64::NAN);
     let p99 = comparison.ratio_over(peer, |stats| stats.p99_ms).unwrap_or(f64::NAN);
@@ -106,10 +114,16 @@ fn cells(comparison: &Comparison, peer: System, target: Option<f64>) -> Option<S
         Some(_) => "**missed**".to_owned(),
         None => String::new(),
     };
-    let target = target.map_or_else(String::new, |target| target.to_string());
-    Some(format!(
-        "**{rate:.2}** | {lowest:.2} to {highest:.2} | {p99:.2} | {target} | {result}"
-    ))
+    Some(vec![
+        operation.title().to_owned(),
+        clients.to_string(),
+        peer.name().to_owned(),
+        format!("**{rate:.2}**"),
+        format!("{lowest:.2} to {highest:.2}"),
+        format!("{p99:.2}"),
+        target.map_or_else(String::new, |target| target.to_string()),
+        result,
+    ])
 }
 
 #[cfg(test)]
@@ -124,7 +138,7 @@ mod tests {
         }
     }
 
-    fn puts_of_64_clients(runs: &[(System, RunStats)]) -> Option<String> {
+    fn puts_of_64_clients(runs: &[(System, RunStats)]) -> String {
         let comparison = Comparison::from_runs(runs.iter().map(|(system, run)| (*system, std::slice::from_ref(run))));
         ratio_table([(Operation::Puts, 64, &comparison)].into_iter())
     }
@@ -138,7 +152,8 @@ mod tests {
         ];
         let rows = "| put | 64 | etcd | **3.00** | 3.00 to 3.00 | 1.00 | 3 | met |\n\
                     | put | 64 | redis | **0.75** | 0.75 to 0.75 | 1.00 | 1 | **missed** |\n";
-        assert_eq!(puts_of_64_clients(&runs), Some(format!("{RATIO_HEADER}{rows}")));
+        let table = puts_of_64_clients(&runs);
+        assert!(table.ends_with(&format!("---|\n{rows}")), "{table}");
     }
 
     #[test]
@@ -146,14 +161,14 @@ mod tests {
         for rate in [0.0, 10.0] {
             let mut failing = run(rate);
             failing.errors.insert("unreplicated".to_owned(), 5);
-            let table = puts_of_64_clients(&[(System::Kvfleet, run(300.0)), (System::Redis, failing)]).unwrap();
+            let table = puts_of_64_clients(&[(System::Kvfleet, run(300.0)), (System::Redis, failing)]);
             assert!(table.ends_with("| 1 | **invalid**: 5 failed requests |\n"), "{table}");
         }
     }
 
     #[test]
     fn single_system_has_no_ratios() {
-        assert_eq!(puts_of_64_clients(&[(System::Kvfleet, run(300.0))]), None);
-        assert_eq!(puts_of_64_clients(&[(System::Etcd, run(300.0))]), None);
+        assert_eq!(puts_of_64_clients(&[(System::Kvfleet, run(300.0))]), "");
+        assert_eq!(puts_of_64_clients(&[(System::Etcd, run(300.0))]), "");
     }
 }

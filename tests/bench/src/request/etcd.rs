@@ -3,8 +3,8 @@
 use prost::Message;
 
 use super::{
-    operation::{BATCH_SIZE, LARGE_BATCH_SIZE, Operation, VALUE_BYTES},
-    template::{KEY_PLACEHOLDER, Protocol, Request, StringTable, Template, VALUE_PLACEHOLDER, many_random_values, random_values},
+    operation::{BATCH_SIZE, Operation, VALUE_BYTES},
+    template::{KEY_PLACEHOLDER, Protocol, Request, StringTable, Template, VALUE_PLACEHOLDER, random_values},
 };
 
 #[derive(Clone, PartialEq, Message)]
@@ -38,25 +38,15 @@ struct TxnRequest {
 impl Template {
     /// Builds a template of gRPC messages for etcd.
     pub fn etcd(operation: Operation, keys: usize) -> Template {
-        Template::etcd_with(operation, keys, BATCH_SIZE, StringTable::new(random_values()))
-    }
-
-    /// Builds transactions of [`LARGE_BATCH_SIZE`] puts.
-    pub fn etcd_large_batches() -> Template {
-        let values = StringTable::new(many_random_values());
-        Template::etcd_with(Operation::Batches, LARGE_BATCH_SIZE, LARGE_BATCH_SIZE, values)
-    }
-
-    fn etcd_with(operation: Operation, keys: usize, batch_size: usize, values: StringTable) -> Template {
         let put = PutRequest {
             key: KEY_PLACEHOLDER.to_vec(),
             value: VALUE_PLACEHOLDER.to_vec(),
         };
         let (uri, message, min_body_len) = match operation {
             Operation::Batches => {
-                let success = vec![RequestOp { request_put: Some(put) }; batch_size];
+                let success = vec![RequestOp { request_put: Some(put) }; BATCH_SIZE];
                 let txn = TxnRequest { success };
-                ("http://127.0.0.1/etcdserverpb.KV/Txn", txn.encode_to_vec(), batch_size)
+                ("http://127.0.0.1/etcdserverpb.KV/Txn", txn.encode_to_vec(), BATCH_SIZE)
             }
             _ if operation.is_write() => ("http://127.0.0.1/etcdserverpb.KV/Put", put.encode_to_vec(), 1),
             _ => {
@@ -70,7 +60,7 @@ impl Template {
         // gRPC prefixes a message with a compression flag and its length.
         let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
         let requests = vec![Request::from_placeholders(framed)];
-        Template::new(requests, 'k', keys, values, min_body_len).with_protocol(Protocol::Grpc { uri })
+        Template::new(requests, 'k', keys, StringTable::new(random_values()), min_body_len).with_protocol(Protocol::Grpc { uri })
     }
 }
 

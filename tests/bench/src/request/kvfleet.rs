@@ -107,26 +107,10 @@ impl Template {
         Template::new(requests, 'k', LARGE_BATCH_SIZE, values, LARGE_BATCH_SIZE)
     }
 
-    /// Builds gets or local reads that cycle through the tokens of `tenants`. Returns `None` if there are none.
-    pub fn cycling(operation: Operation, tenants: &[TenantAuth<'_>], keys: usize) -> Option<Template> {
-        let (first, others) = tenants.split_first()?;
-        let query = if operation == Operation::Any { "?consistency=any" } else { "" };
-        let mut template = Template::kvfleet(operation, first, keys);
-        template.extend(others.iter().map(|tenant| tenant.request(("GET", "keys", query), "", "", false)));
-        Some(template)
-    }
-
     /// Builds pushes that create the lists of `operation`, with at most [`PUSH_BATCH`] elements each.
     pub fn list_setup(operation: Operation, tenant: &TenantAuth<'_>, lists: usize) -> Template {
         let elements = operation.list_len().unwrap_or_default().min(PUSH_BATCH);
         let requests = vec![tenant.json("lists", &push_body(elements))];
         Template::new(requests, operation.key_prefix(), lists, StringTable::new(random_values()), 0)
-    }
-
-    /// Builds puts of records that expire at `at_ms`, in Unix milliseconds.
-    pub fn expiring(tenant: &TenantAuth<'_>, keys: usize, at_ms: u128) -> Template {
-        let query = format!("?expires_at={at_ms}");
-        let request = tenant.request(("PUT", "keys", &query), "application/octet-stream", &"v".repeat(VALUE_BYTES), true);
-        Template::new(vec![request], 'x', keys, StringTable::new(random_values()), 0)
     }
 }

@@ -19,6 +19,11 @@ impl Template {
         template
     }
 
+    /// Builds a pipeline of `commands` times `SET`.
+    pub fn redis_sets(commands: usize, keys: usize) -> Template {
+        Template::redis_pipelines(&[&[b"SET", KEY_PLACEHOLDER, VALUE_PLACEHOLDER]], commands, keys)
+    }
+
     /// Builds one request for each item of `cycle`: a pipeline that repeats it `commands` times.
     pub fn redis_pipelines(cycle: &[&[&[u8]]], commands: usize, keys: usize) -> Template {
         let requests = cycle.iter().map(|words| command(words).repeat(commands));

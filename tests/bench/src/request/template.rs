@@ -179,11 +179,6 @@ impl Template {
         self
     }
 
-    /// Adds requests to the round-robin.
-    pub(super) fn extend(&mut self, requests: impl Iterator<Item = Request>) {
-        self.requests.extend(requests);
-    }
-
     pub fn keys(&self) -> usize {
         match &self.keys {
             Keys::Table(table) => table.len(),

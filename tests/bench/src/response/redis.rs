@@ -1,6 +1,6 @@
 //! Minimal parser for the Redis replies that the benchmark receives.
 
-use super::MalformedResponse;
+use super::error::MalformedResponse;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reply<'a> {

@@ -82,11 +82,6 @@ impl MemoryCgroup {
         Ok(bytes.parse()?)
     }
 
-    /// Moves a running process into the cgroup. The memory that it already uses does not count against the limit.
-    pub fn add(&self, pid: u32) -> Result<()> {
-        fs::write(self.directory.join("cgroup.procs"), pid.to_string()).context("cannot move a process into the cgroup")
-    }
-
     /// Returns whichever of the v1 and v2 file names exists.
     fn find_file(&self, names: [&str; 2]) -> Option<PathBuf> {
         names.map(|name| self.directory.join(name)).into_iter().find(|file| file.is_file())

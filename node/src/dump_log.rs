@@ -6,10 +6,7 @@
 //!
 //! A directory in use is rejected, because a running member recycles segments while they are read, which would look like damage.
 
-mod access;
-mod account;
 mod command;
-mod transfer;
 
 use std::{
     fs::{File, TryLockError},
@@ -100,7 +97,7 @@ impl TimedCommand {
     fn new(Proposal { time_ms, command }: Proposal, show_values: bool) -> TimedCommand {
         TimedCommand {
             stamp_ms: time_ms,
-            command: ReadableCommand::new(command, show_values),
+            command: ReadableCommand::new(&command, show_values),
         }
     }
 }

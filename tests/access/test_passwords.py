@@ -45,7 +45,7 @@ def test_clients_take_a_password_as_their_token_and_nothing_prints_it(tmp_path):
             exchange()
         printed = group.request("GET", "audit").text + output(built("kubectl-kv"), "status", "-o", "json", *group.admin_flags())
     printed += group.members[0].log.read_text() + output(built("kvnode"), "dump-log", "--values", "--data-dir", tmp_path / "a")
-    assert "passwordGrants" in printed
+    assert '{"op":"password","hash":"(hidden)"}' in printed
     for password in passwords.values():
         assert password not in printed
         assert hmac.digest(b"acme", password.encode(), "sha256").hex() not in printed

@@ -1,572 +1,256 @@
-//! Output-only JSON form of a command for `dump-log`. Field names follow the REST API.
+//! Prints the outline of a command as JSON, and decides what to hide.
+//!
+//! Text, bytes and 128-bit numbers are printed only if the name of their field is listed here. So a new field reveals at most its length.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use bytes::Bytes;
-use kvfleet_api::{
-    admin::Settings,
-    tenant::{TenantConfig, TenantOptions, Weight},
-};
 use kvfleet_node_state::state::{
-    Add, Check, Command, Condition, Delete, Exemption, Level, ListEnd, LongWriteStep, Operation, PageWrite, PagingEvent, Pop, Push, Put,
-    PutPaged, TenantId, Timed, Ttl, UnownedPages, Update, WorkLimit, Write,
+    Command,
+    accounts::format_id,
+    codec::{Outline, fields::Message},
 };
-use serde::Serialize;
+use serde::{Serialize, Serializer, ser::SerializeMap};
 
-use super::{account::ReadableAccount, transfer::ReadableTransfer};
+/// Fields whose text names or describes something, and is never a value or a secret.
+const TEXT_FIELDS: &[&str] = &[
+    "claim",
+    "content_type",
+    "created_by",
+    "id",
+    "issuer",
+    "key",
+    "keys",
+    "log_level",
+    "metadata",
+    "name",
+    "namespace",
+    "next",
+    "notifications",
+    "owner",
+    "prefix",
+    "subject",
+    "tenant",
+    "text",
+    "trace_id",
+    "uid",
+    "user",
+    "victims",
+    "warning",
+];
+/// Fields that `--values` prints. Other bytes can hold hashes, as the account rows of a move do.
+const VALUE_FIELDS: &[&str] = &["value", "values"];
+const HIDDEN: &str = "(hidden)";
+/// Larger numbers, such as the ids of members, are printed as strings, because `jq` would round them.
+const MAX_EXACT_NUMBER: i128 = 1 << 53;
 
-#[derive(Serialize)]
-#[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(super) enum ReadableCommand {
-    Write {
-        tenant: u32,
-        /// Hash of the idempotency key, in hexadecimal.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        request: Option<String>,
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        checks: Vec<ReadableCheck>,
-        operations: Vec<ReadableOperation>,
-        #[serde(skip_serializing_if = "std::ops::Not::not")]
-        all_or_nothing: bool,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        otherwise: Option<Vec<ReadableOperation>>,
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        victims: Vec<String>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        exemption: Option<&'static str>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        notifications: Option<String>,
-        #[serde(skip_serializing_if = "std::ops::Not::not")]
-        needs_early_paging: bool,
-    },
-    Sweep {
-        rows: u32,
-        bytes: u64,
-    },
-    Reap {
-        rows: u32,
-        bytes: u64,
-    },
-    SweepTenant {
-        tenant: u32,
-        keys: Vec<String>,
-        bytes: u64,
-    },
-    PutTenant {
-        name: String,
-        config: Box<TenantConfig>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        access: Option<kvfleet_api::access::TenantAccess>,
-        #[serde(skip_serializing_if = "Weight::is_default")]
-        weight: Weight,
-        #[serde(skip_serializing_if = "TenantOptions::is_default")]
-        options: TenantOptions,
-    },
-    Account(ReadableAccount),
-    Transfer {
-        step: ReadableTransfer,
-    },
-    SweepAccounts {
-        tenant: u32,
-    },
-    ReleaseTenant {
-        name: String,
-        uid: String,
-    },
-    DeleteTenant {
-        name: String,
-        uid: String,
-    },
-    PutSettings {
-        settings: Settings,
-    },
-    /// 64-bit ids are printed as strings, as in `GET /admin/members`.
-    SpendToken {
-        token: String,
-        member: String,
-        expires_at_ms: u64,
-    },
-    LongWrite {
-        tenant: u32,
-        id: u64,
-        step: &'static str,
-        /// The keys that a staged slice changes.
-        keys: Vec<String>,
-    },
-    Paging {
-        tenant: u32,
-        event: &'static str,
-    },
-    CorrectDigest {
-        drift: String,
-        previous_ms: u64,
-    },
-    RaiseLevel {
-        level: u32,
-    },
-    DeleteRange {
-        tenant: u32,
-        prefix: String,
-    },
-    ReapRange {
-        tenant: u32,
-        revision: u64,
-        keys: Vec<String>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        next: Option<String>,
-    },
-    ReapTombstones {
-        tenant: u32,
-        keys: Vec<String>,
-        until_ms: u64,
-        next_ms: u64,
-    },
-    ReapPages {
-        tenant: u32,
-        sets: Vec<ReadableUnowned>,
-    },
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ReadableUnowned {
-    id: u64,
-    pages: Vec<u64>,
-    is_last: bool,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ReadablePage {
-    number: u64,
-    /// `None` for a deletion.
-    value_bytes: Option<usize>,
-    #[serde(flatten)]
-    value: Option<Value>,
-}
-
-#[derive(Serialize)]
-pub(super) struct ReadableCheck {
-    key: String,
-    #[serde(with = "ReadableCondition")]
-    condition: Condition,
-}
-
-#[derive(Serialize)]
-#[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(super) enum ReadableOperation {
-    Put {
-        key: String,
-        kind: &'static str,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        content_type: Option<String>,
-        /// A list of pairs, because their order is part of the command.
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        metadata: Vec<(String, String)>,
-        #[serde(with = "ReadableTtl")]
-        ttl: Ttl,
-        #[serde(with = "ReadableCondition")]
-        condition: Condition,
-        value_bytes: usize,
-        #[serde(flatten)]
-        value: Option<Value>,
-    },
-    PutPaged {
-        key: String,
-        kind: &'static str,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        content_type: Option<String>,
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        metadata: Vec<(String, String)>,
-        #[serde(with = "ReadableTtl")]
-        ttl: Ttl,
-        #[serde(with = "ReadableCondition")]
-        condition: Condition,
-        id: u64,
-        count: u64,
-        bytes: u64,
-        next_page: u64,
-        growth: u64,
-        pages: Vec<ReadablePage>,
-    },
-    Delete {
-        key: String,
-        #[serde(with = "ReadableCondition")]
-        condition: Condition,
-    },
-    Update {
-        key: String,
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        metadata: Vec<(String, String)>,
-        #[serde(with = "ReadableTtl")]
-        ttl: Ttl,
-        #[serde(with = "ReadableCondition")]
-        condition: Condition,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        value_bytes: Option<usize>,
-        #[serde(flatten)]
-        value: Option<Value>,
-    },
-    Push {
-        key: String,
-        #[serde(with = "ReadableEnd")]
-        end: ListEnd,
-        #[serde(with = "ReadableTtl")]
-        ttl: Ttl,
-        #[serde(with = "ReadableCondition")]
-        condition: Condition,
-        values_bytes: usize,
-        #[serde(flatten)]
-        values: Option<Value>,
-    },
-    Pop {
-        key: String,
-        count: u32,
-        #[serde(with = "ReadableEnd")]
-        end: ListEnd,
-        #[serde(with = "ReadableTtl")]
-        ttl: Ttl,
-        #[serde(with = "ReadableCondition")]
-        condition: Condition,
-    },
-    Add {
-        key: String,
-        amount: i64,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        least: Option<i64>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        most: Option<i64>,
-        #[serde(with = "ReadableTtl")]
-        ttl: Ttl,
-        #[serde(with = "ReadableCondition")]
-        condition: Condition,
-    },
-    Timed {
-        timestamp_ms: u64,
-        operation: Box<ReadableOperation>,
-    },
-}
-
-#[derive(Serialize)]
-pub(super) enum Value {
-    #[serde(rename = "value")]
-    Text(String),
-    #[serde(rename = "valueBase64")]
-    Base64(String),
-}
-
-impl Value {
-    fn new(bytes: &Bytes) -> Value {
-        match std::str::from_utf8(bytes) {
-            Ok(text) => Value::Text(text.to_owned()),
-            Err(_) => Value::Base64(STANDARD.encode(bytes)),
-        }
-    }
-}
-
-/// JSON form of [`ListEnd`].
-#[derive(Serialize)]
-#[serde(remote = "ListEnd", rename_all = "camelCase")]
-enum ReadableEnd {
-    Head,
-    Tail,
-}
-
-/// JSON form of [`Ttl`].
-#[derive(Serialize)]
-#[serde(remote = "Ttl", rename_all = "camelCase")]
-enum ReadableTtl {
-    Default,
-    Never,
-    #[serde(rename = "ms")]
-    For(u64),
-    #[serde(rename = "untilMs")]
-    Until(u64),
-    #[serde(rename = "atMs")]
-    At(u64),
-}
-
-/// JSON form of [`Condition`].
-#[derive(Serialize)]
-#[serde(remote = "Condition", rename_all = "camelCase")]
-enum ReadableCondition {
-    None,
-    Present,
-    Absent,
-    Revision(u64),
-}
-
-impl ReadableOperation {
-    fn put_paged(put: PutPaged, show_values: bool) -> ReadableOperation {
-        let page = |PageWrite { number, value }| ReadablePage {
-            number,
-            value_bytes: value.as_ref().map(Bytes::len),
-            value: value.as_ref().filter(|_| show_values).map(Value::new),
-        };
-        ReadableOperation::PutPaged {
-            key: put.key,
-            kind: put.kind.as_str(),
-            content_type: put.content_type,
-            metadata: put.metadata,
-            ttl: put.ttl,
-            condition: put.condition,
-            id: put.paged.id,
-            count: put.paged.count,
-            bytes: put.paged.bytes,
-            next_page: put.paged.next_page,
-            growth: put.growth,
-            pages: put.pages.into_iter().map(page).collect(),
-        }
-    }
-
-    fn new(operation: Operation, show_values: bool) -> ReadableOperation {
-        match operation {
-            Operation::Put(Put {
-                key,
-                value,
-                kind,
-                content_type,
-                metadata,
-                ttl,
-                condition,
-            }) => ReadableOperation::Put {
-                key,
-                kind: kind.as_str(),
-                content_type,
-                metadata,
-                ttl,
-                condition,
-                value_bytes: value.len(),
-                value: show_values.then(|| Value::new(&value)),
-            },
-            Operation::PutPaged(put) => ReadableOperation::put_paged(*put, show_values),
-            Operation::Delete(Delete { key, condition }) => ReadableOperation::Delete { key, condition },
-            Operation::Update(Update {
-                key,
-                value,
-                metadata,
-                ttl,
-                condition,
-            }) => ReadableOperation::Update {
-                key,
-                metadata,
-                ttl,
-                condition,
-                value_bytes: value.as_ref().map(|new| new.value.len()),
-                value: value.filter(|_| show_values).map(|new| Value::new(&new.value)),
-            },
-
-            Operation::Push(Push {
-                key,
-                values: elements,
-                end,
-                ttl,
-                condition,
-            }) => ReadableOperation::Push {
-                key,
-                end,
-                ttl,
-                condition,
-                values_bytes: elements.len(),
-                values: show_values.then(|| Value::new(&elements)),
-            },
-            Operation::Pop(Pop {
-                key,
-                count,
-                end,
-                ttl,
-                condition,
-            }) => ReadableOperation::Pop {
-                key,
-                count,
-                end,
-                ttl,
-                condition,
-            },
-
-            Operation::Add(Add {
-                key,
-                amount,
-                min,
-                max,
-                ttl,
-                condition,
-            }) => ReadableOperation::Add {
-                key,
-                amount,
-                least: min,
-                most: max,
-                ttl,
-                condition,
-            },
-
-            Operation::Timed(timed) => {
-                let Timed { timestamp_ms, operation } = *timed;
-                ReadableOperation::Timed {
-                    timestamp_ms,
-                    operation: Box::new(ReadableOperation::new(operation, show_values)),
-                }
-            }
-        }
-    }
+/// The JSON form of a command. Field names follow the REST API, and `op` names a variant.
+pub(super) struct ReadableCommand {
+    outline: Outline,
+    show_values: bool,
 }
 
 impl ReadableCommand {
     /// Includes record values only with `show_values`, so that a log can be shared without exposing tenant data.
-    pub(super) fn new(command: Command, show_values: bool) -> ReadableCommand {
-        match command {
-            Command::Write(Write {
-                tenant: TenantId(tenant),
-                request,
-                checks,
-                operations,
-                all_or_nothing,
-                otherwise,
-                victims,
-                exemption,
-                notifications,
-                needs_early_paging,
-            }) => {
-                let check = |Check { key, condition }| ReadableCheck { key, condition };
-                let operation = |operation| ReadableOperation::new(operation, show_values);
-                ReadableCommand::Write {
-                    tenant,
-                    request: request.map(|request| format!("{:032x}", request.key)),
-                    checks: checks.into_iter().map(check).collect(),
-                    operations: operations.into_iter().map(operation).collect(),
-                    all_or_nothing,
-                    otherwise: otherwise.map(|other| other.operations.into_iter().map(operation).collect()),
-                    victims,
-                    notifications: notifications.map(|flags| flags.to_string()),
-                    needs_early_paging,
-                    exemption: match exemption {
-                        Exemption::None => None,
-                        Exemption::Shrinks => Some("shrinks"),
-                        Exemption::Drains => Some("drains"),
-                        Exemption::Stages => Some("stages"),
-                        Exemption::Records => Some("records"),
-                    },
-                }
+    pub(super) fn new(command: &Command, show_values: bool) -> ReadableCommand {
+        let outline = match command {
+            // A filter finds the writes of every release at the same path.
+            Command::Converted(command) => command.outline(),
+            command => command.outline(),
+        };
+        ReadableCommand { outline, show_values }
+    }
+}
+
+impl Serialize for ReadableCommand {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let root = Readable {
+            field: "command",
+            outline: &self.outline,
+            show_values: self.show_values,
+        };
+        root.serialize(serializer)
+    }
+}
+
+/// A part of a command, with the name of the innermost field that holds it.
+#[derive(Clone, Copy)]
+struct Readable<'a> {
+    field: &'a str,
+    outline: &'a Outline,
+    show_values: bool,
+}
+
+impl Serialize for Readable<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.outline {
+            Outline::Absent => serializer.serialize_none(),
+            Outline::Flag(flag) => serializer.serialize_bool(*flag),
+            Outline::Number(number) if number.abs() > MAX_EXACT_NUMBER => serializer.collect_str(number),
+            Outline::Number(number) => serializer.serialize_i128(*number),
+            Outline::Name(name) => serializer.serialize_str(&camel_case(name)),
+
+            Outline::Text(text) if TEXT_FIELDS.contains(&self.field) => serializer.serialize_str(text),
+            Outline::Bits(id) if matches!(self.field, "id" | "session") => serializer.serialize_str(&format_id(*id)),
+            Outline::Bits(drift) if self.field == "drift" => serializer.collect_str(&format_args!("{drift:032x}")),
+            Outline::Text(_) | Outline::Bits(_) | Outline::Bytes(_) | Outline::Opaque => serializer.serialize_str(HIDDEN),
+
+            Outline::List(items) => serializer.collect_seq(items.iter().map(|outline| Readable { outline, ..*self })),
+            Outline::Fields(fields) => self.put_fields(serializer.serialize_map(None)?, fields),
+            Outline::Variant(name, fields) => {
+                let mut object = serializer.serialize_map(None)?;
+                object.serialize_entry("op", &camel_case(name))?;
+                self.put_fields(object, fields)
             }
-
-            Command::Sweep {
-                limit: WorkLimit { rows, bytes },
-            } => ReadableCommand::Sweep { rows, bytes },
-            Command::Reap {
-                limit: WorkLimit { rows, bytes },
-            } => ReadableCommand::Reap { rows, bytes },
-            Command::SweepTenant {
-                tenant: TenantId(tenant),
-                keys,
-                bytes,
-            } => ReadableCommand::SweepTenant { tenant, keys, bytes },
-
-            Command::PutTenant { name, config } => ReadableCommand::PutTenant {
-                name,
-                config: Box::new(config),
-                access: None,
-                weight: Weight::DEFAULT,
-                options: TenantOptions::default(),
-            },
-            Command::PutTenantAccess {
-                name,
-                config,
-                access,
-                weight,
-                options,
-            } => ReadableCommand::PutTenant {
-                name,
-                config: Box::new(config),
-                access: Some(super::access::redacted(&access)),
-                weight,
-                options,
-            },
-
-            Command::Account(command) => ReadableCommand::Account((*command).into()),
-            Command::SweepAccounts { tenant: TenantId(tenant) } => ReadableCommand::SweepAccounts { tenant },
-            Command::Transfer(command) => ReadableCommand::Transfer { step: command.into() },
-            Command::ReleaseTenant { name, uid } => ReadableCommand::ReleaseTenant { name, uid },
-            Command::DeleteTenant { name, uid } => ReadableCommand::DeleteTenant { name, uid },
-
-            Command::PutSettings(settings) => ReadableCommand::PutSettings { settings },
-            Command::SpendToken {
-                token,
-                member,
-                expires_at_ms,
-            } => ReadableCommand::SpendToken {
-                token: token.to_string(),
-                member: member.to_string(),
-                expires_at_ms,
-            },
-
-            Command::LongWrite {
-                tenant: TenantId(tenant),
-                id,
-                step,
-            } => {
-                let (step, keys) = match step {
-                    LongWriteStep::Begin => ("begin", Vec::new()),
-                    LongWriteStep::Stage { slice, .. } => {
-                        let keys = slice.operations.iter().map(|operation| operation.key().to_owned());
-                        ("stage", keys.chain(slice.pages.into_iter().map(|owned| owned.key)).collect())
-                    }
-                    LongWriteStep::Seal { .. } => ("seal", Vec::new()),
-                    LongWriteStep::Finish => ("finish", Vec::new()),
-                };
-                ReadableCommand::LongWrite { tenant, id, step, keys }
-            }
-            Command::Paging {
-                tenant: TenantId(tenant),
-                event,
-            } => {
-                let event = match event {
-                    PagingEvent::Rewritten => "rewritten",
-                    PagingEvent::FeedRead => "feed-read",
-                };
-                ReadableCommand::Paging { tenant, event }
-            }
-
-            Command::RaiseLevel { level: Level(level) } => ReadableCommand::RaiseLevel { level },
-            Command::CorrectDigest { drift, previous_ms } => ReadableCommand::CorrectDigest {
-                drift: format!("{drift:032x}"),
-                previous_ms,
-            },
-
-            Command::DeleteRange {
-                tenant: TenantId(tenant),
-                prefix,
-            } => ReadableCommand::DeleteRange { tenant, prefix },
-            Command::ReapRange {
-                tenant: TenantId(tenant),
-                revision,
-                keys,
-                next,
-            } => ReadableCommand::ReapRange {
-                tenant,
-                revision,
-                keys,
-                next,
-            },
-            Command::ReapPages {
-                tenant: TenantId(tenant),
-                sets,
-            } => {
-                let set = |UnownedPages { id, pages, is_last }| ReadableUnowned { id, pages, is_last };
-                let sets = sets.into_iter().map(set).collect();
-                ReadableCommand::ReapPages { tenant, sets }
-            }
-
-            Command::Converted(command) => ReadableCommand::new(*command, show_values),
-            Command::ReapTombstones {
-                tenant: TenantId(tenant),
-                keys,
-                until_ms,
-                next_ms,
-            } => ReadableCommand::ReapTombstones {
-                tenant,
-                keys,
-                until_ms,
-                next_ms,
-            },
         }
+    }
+}
+
+impl Readable<'_> {
+    fn put_fields<M: SerializeMap>(&self, mut object: M, fields: &[(&str, Outline)]) -> Result<M::Ok, M::Error> {
+        for &(field, ref outline) in fields {
+            let part = Readable { field, outline, ..*self };
+            match outline {
+                Outline::Absent => {}
+                Outline::List(items) if items.is_empty() => {}
+                Outline::Bytes(bytes) => part.put_data(&mut object, bytes)?,
+                Outline::Text(text) if !TEXT_FIELDS.contains(&field) => part.put_data(&mut object, text.as_bytes())?,
+                _ => object.serialize_entry(&camel_case(field), &part)?,
+            }
+        }
+        object.end()
+    }
+
+    /// Writes the length, such as `valueBytes`. If the data may be printed, `value` or `valueBase64` follows.
+    fn put_data<M: SerializeMap>(&self, object: &mut M, data: &[u8]) -> Result<(), M::Error> {
+        let name = camel_case(self.field);
+        object.serialize_entry(&format!("{name}Bytes"), &data.len())?;
+
+        let is_printed = self.show_values && VALUE_FIELDS.contains(&self.field);
+        match std::str::from_utf8(data) {
+            _ if !is_printed => Ok(()),
+            Ok(text) => object.serialize_entry(&name, text),
+            Err(_) => object.serialize_entry(&format!("{name}Base64"), &STANDARD.encode(data)),
+        }
+    }
+}
+
+/// Converts the name of a field or a variant, such as `trace_id` or `PutPaged`.
+fn camel_case(name: &str) -> String {
+    let mut converted = String::new();
+    for word in name.split('_') {
+        let mut letters = word.chars();
+        let first = letters.next();
+        if converted.is_empty() {
+            converted.extend(first.map(|letter| letter.to_ascii_lowercase()));
+        } else {
+            converted.extend(first.map(|letter| letter.to_ascii_uppercase()));
+        }
+        converted.extend(letters);
+    }
+    converted
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use kvfleet_api::tenant::{TenantConfig, TenantRequest, Weight};
+    use kvfleet_node_state::state::{
+        TenantId,
+        accounts::{Proof, samples as accounts},
+        transfers::samples as transfers,
+    };
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn printed(command: &Command) -> Value {
+        serde_json::to_value(ReadableCommand::new(command, true)).unwrap()
+    }
+
+    #[test]
+    fn account_commands_are_printed_without_hashes_and_salts() {
+        let id = |number: u8| format!("00000000-0000-0000-0000-00000000000{number}");
+        let reader = |prefix| json!({"admin": false, "rules": [{"scopes": ["read"], "prefix": prefix}]});
+        let pair = json!({"access": HIDDEN, "refresh": HIDDEN, "issuedAt": 0, "salt": HIDDEN});
+        let expected = [
+            json!({"op": "createToken", "id": id(1), "name": "ci", "permissions": reader("t/"), "hash": HIDDEN,
+                "createdBy": "grant:ops", "createdAtMs": 1, "expiresAtMs": 1}),
+            json!({"op": "deleteToken", "id": id(1)}),
+            json!({"op": "deleteAllTokens"}),
+            json!({"op": "createUser", "id": id(2), "name": "ada", "permissions": reader("u/"), "password": HIDDEN, "createdAtMs": 1}),
+            json!({"op": "updateUser", "name": "ada", "verified": HIDDEN, "password": HIDDEN, "permissions": reader("")}),
+            json!({"op": "deleteUser", "name": "ada"}),
+            json!({"op": "login", "user": "ada", "verified": HIDDEN, "session": id(3), "pair": pair, "expiresAtMs": 1}),
+            json!({"op": "refresh", "user": "ada", "session": id(3), "presented": HIDDEN, "next": pair}),
+            json!({"op": "logout", "user": "ada", "session": id(3)}),
+        ];
+        let actor = json!({"subject": "grant:ops", "traceId": "trace", "proof": {"op": "none"}});
+        for ((_, change), expected) in accounts::every_change(0).into_iter().zip(expected) {
+            assert_eq!(
+                printed(&accounts::command(TenantId(1), Proof::None, change)),
+                json!({"op": "account", "tenant": 1, "actor": actor, "change": expected})
+            );
+        }
+    }
+
+    #[test]
+    fn loaded_records_are_printed_without_values() {
+        let entries = [
+            transfers::record("inline", "private", 1),
+            transfers::record("separate", &"private".repeat(10_000), 2),
+            transfers::list("list", vec!["private".to_owned()], 3),
+        ];
+        let load = printed(&transfers::load(TenantId(2), entries));
+        let entries = load["command"]["entries"].as_array().unwrap();
+        let keys: Vec<_> = entries.iter().map(|entry| &entry["key"]).collect();
+        assert_eq!(keys, ["inline", "separate", "list"]);
+        assert!(!load.to_string().contains("private"), "{load}");
+    }
+
+    #[test]
+    fn tenant_is_printed_with_its_weight_and_options() {
+        let mut request = TenantRequest::from(TenantConfig {
+            uid: "u".to_owned(),
+            owner: "n/t".to_owned(),
+            generation: 1,
+            cluster_generation: 1,
+            credential_generation: 1,
+            previous_credential_issued_at: None,
+            limits: Default::default(),
+        });
+        request.weight = Weight::MAX;
+        request.options.raised_value_size = true;
+
+        let put = printed(&Command::put_tenant("acme".to_owned(), request));
+        assert_eq!(put["weight"], 100);
+        assert_eq!(put["options"], json!({"raisedValueSize": true, "leaderReads": false}));
+    }
+
+    #[test]
+    fn unlisted_field_reveals_only_its_length() {
+        let secret = || Outline::Bytes(Bytes::from_static(b"secret"));
+        let outline = Outline::Fields(vec![
+            ("new_bytes", secret()),
+            ("new_text", Outline::Text("secret".to_owned())),
+            ("new_bits", Outline::Bits(7)),
+            ("new_rows", Outline::List(vec![secret()])),
+        ]);
+        let show_values = true;
+        assert_eq!(
+            json!(ReadableCommand { outline, show_values }),
+            json!({"newBytesBytes": 6, "newTextBytes": 6, "newBits": HIDDEN, "newRows": [HIDDEN]})
+        );
+    }
+
+    #[test]
+    fn large_ids_are_printed_as_strings() {
+        let spent = Command::SpendToken {
+            token: 1 << 53,
+            member: u64::MAX,
+            expires_at_ms: 0,
+        };
+        assert_eq!(
+            printed(&spent),
+            json!({"op": "spendToken", "token": 1_u64 << 53, "member": "18446744073709551615", "expiresAtMs": 0})
+        );
     }
 }

@@ -97,5 +97,5 @@ fn dump_log_prints_the_entries_of_an_unmigrated_directory() {
     let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines[0]["members"][0]["name"], "a");
     assert!(lines.iter().all(|line| line["record"] != "unreadable"));
-    assert!(text.contains(r#""key":"log/string""#));
+    assert!(lines.iter().any(|line| line["command"]["operations"][0]["key"] == "log/string"));
 }

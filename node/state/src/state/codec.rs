@@ -8,6 +8,9 @@ mod configuration;
 pub mod entry;
 pub mod fields;
 pub(crate) mod numbered;
+mod outline;
+
+pub use outline::Outline;
 
 /// The format byte of messages with numbered fields. Format 1 is migrated at startup, and 3 marks a multi-write entry.
 pub const FORMAT: u8 = 2;

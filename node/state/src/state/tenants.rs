@@ -19,7 +19,7 @@ use prost::encoding::WireType;
 use super::{
     access::TenantAccess,
     codec::{
-        DecodeError,
+        DecodeError, Outline,
         fields::{self, Field, Output},
         numbered::message,
     },
@@ -38,6 +38,10 @@ impl Field for TenantId {
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         u32::take(wire, bytes).map(TenantId)
     }
+
+    fn outline(&self) -> Outline {
+        self.0.outline()
+    }
 }
 
 impl Field for EventFlags {
@@ -47,6 +51,10 @@ impl Field for EventFlags {
 
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         u32::take(wire, bytes).map(EventFlags)
+    }
+
+    fn outline(&self) -> Outline {
+        Outline::Text(self.to_string())
     }
 }
 

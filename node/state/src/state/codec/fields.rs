@@ -13,7 +13,7 @@ use prost::encoding::{
     DecodeContext, WireType, check_wire_type, decode_key, decode_varint, encode_key, encode_varint, encoded_len_varint, key_len, skip_field,
 };
 
-use super::{DecodeError, FORMAT};
+use super::{DecodeError, FORMAT, Outline};
 
 /// A type that can be encoded as a field.
 pub(crate) trait Field: Sized + PartialEq {
@@ -32,6 +32,10 @@ pub(crate) trait Field: Sized + PartialEq {
         *slot = Some(Self::take(wire, bytes)?);
         Ok(())
     }
+
+    fn outline(&self) -> Outline {
+        Outline::Opaque
+    }
 }
 
 /// A length-delimited field: a nested message, a string or bytes.
@@ -44,6 +48,10 @@ pub trait Message: Sized + PartialEq {
 
     /// Decodes until `left` bytes remain.
     fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError>;
+
+    fn outline(&self) -> Outline {
+        Outline::Opaque
+    }
 }
 
 /// The destination of encoded fields. Without a buffer it only measures their size, which a length prefix needs in advance.
@@ -166,6 +174,10 @@ impl<M: Message> Field for M {
         let left = take_head(wire, bytes)?;
         M::take_body(bytes, left)
     }
+
+    fn outline(&self) -> Outline {
+        Message::outline(self)
+    }
 }
 
 impl<M: Message> Message for Box<M> {
@@ -175,6 +187,10 @@ impl<M: Message> Message for Box<M> {
 
     fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError> {
         M::take_body(bytes, left).map(Box::new)
+    }
+
+    fn outline(&self) -> Outline {
+        Message::outline(&**self)
     }
 }
 
@@ -192,6 +208,10 @@ impl<T: Field> Field for Option<T> {
 
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         T::take(wire, bytes).map(Some)
+    }
+
+    fn outline(&self) -> Outline {
+        self.as_ref().map_or(Outline::Absent, T::outline)
     }
 }
 
@@ -219,6 +239,10 @@ impl<T: Field> Field for Vec<T> {
         }
         Ok(())
     }
+
+    fn outline(&self) -> Outline {
+        Outline::List(self.iter().map(T::outline).collect())
+    }
 }
 
 impl Field for u64 {
@@ -234,6 +258,10 @@ impl Field for u64 {
         check_wire_type(WireType::Varint, wire)?;
         Ok(decode_varint(bytes)?)
     }
+
+    fn outline(&self) -> Outline {
+        Outline::Number((*self).into())
+    }
 }
 
 impl Field for u32 {
@@ -248,6 +276,10 @@ impl Field for u32 {
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         let value = u64::take(wire, bytes)?;
         u32::try_from(value).map_err(|_| DecodeError::InvalidValue { field: "u32", value })
+    }
+
+    fn outline(&self) -> Outline {
+        Outline::Number((*self).into())
     }
 }
 
@@ -266,6 +298,10 @@ impl Field for i64 {
         let zigzag = u64::take(wire, bytes)?;
         Ok((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed())
     }
+
+    fn outline(&self) -> Outline {
+        Outline::Number((*self).into())
+    }
 }
 
 impl Field for bool {
@@ -279,6 +315,10 @@ impl Field for bool {
 
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         Ok(u64::take(wire, bytes)? != 0)
+    }
+
+    fn outline(&self) -> Outline {
+        Outline::Flag(*self)
     }
 }
 
@@ -298,6 +338,10 @@ impl Message for String {
         bytes.advance(length);
         Ok(text)
     }
+
+    fn outline(&self) -> Outline {
+        Outline::Text(self.clone())
+    }
 }
 
 /// Encoded as 16 big-endian bytes.
@@ -315,6 +359,10 @@ impl Message for u128 {
             }),
         }
     }
+
+    fn outline(&self) -> Outline {
+        Outline::Bits(*self)
+    }
 }
 
 impl Message for Bytes {
@@ -328,6 +376,10 @@ impl Message for Bytes {
 
     fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError> {
         Ok(bytes.split_to(bytes.len() - left))
+    }
+
+    fn outline(&self) -> Outline {
+        Outline::Bytes(self.clone())
     }
 }
 
@@ -347,6 +399,11 @@ macro_rules! tuple {
                     _ => skip(number, wire, bytes),
                 })?;
                 Ok(($(present(stringify!($field), $field)?,)*))
+            }
+
+            fn outline(&self) -> Outline {
+                let ($($field,)*) = self;
+                Outline::List(vec![$(Field::outline($field)),*])
             }
         }
     };

@@ -1,4 +1,4 @@
-//! Macros that assign field numbers to a type and implement its encoding.
+//! Macros that assign field numbers to a type and implement its encoding and its outline.
 
 /// Encodes a struct: `message!(Name { 1 = field, … })`. Omitting a field is a compile error. `field or value` sets a non-zero default,
 /// which is not written and is assumed when the field is absent.
@@ -12,6 +12,11 @@ macro_rules! message {
 
             fn take_body(bytes: &mut ::bytes::Bytes, left: usize) -> Result<Self, $crate::state::codec::DecodeError> {
                 Ok($crate::state::codec::numbered::variant!(take_fields [Self] bytes left { $($number = $field $(or $missing)?),* }))
+            }
+
+            fn outline(&self) -> $crate::state::codec::Outline {
+                let Self { $($field),* } = self;
+                $crate::state::codec::Outline::Fields($crate::state::codec::numbered::variant!(outline { $($field),* }))
             }
         }
     };
@@ -52,6 +57,16 @@ macro_rules! choice {
                 })?;
                 found.ok_or($crate::state::codec::DecodeError::Newer { what: $what })
             }
+
+            fn outline(&self) -> $crate::state::codec::Outline {
+                match self {
+                    $(Self::$default => $crate::state::codec::Outline::Absent,)?
+                    $(Self::$variant $(($inner))? $({ $($field),* })? => $crate::state::codec::Outline::Variant(
+                        stringify!($variant),
+                        $crate::state::codec::numbered::variant!(outline $(($inner))? $({ $($field),* })?),
+                    ),)*
+                }
+            }
         }
     };
 }
@@ -71,11 +86,15 @@ macro_rules! numbers {
                     _ => Err($crate::state::codec::DecodeError::Newer { what: $what }),
                 }
             }
+
+            fn outline(&self) -> $crate::state::codec::Outline {
+                $crate::state::codec::Outline::Name(match self { $(Self::$variant => stringify!($variant),)* })
+            }
         }
     };
 }
 
-/// Shared rules that encode and decode an enum variant (unit, newtype or struct) and the fields of a struct.
+/// Shared rules that encode, decode and outline an enum variant (unit, newtype or struct) and the fields of a struct.
 macro_rules! variant {
     (put_one $output:ident $number:literal $field:ident) => {
         $crate::state::codec::fields::put_field($number, $field, $output)
@@ -122,6 +141,15 @@ macro_rules! variant {
         })?;
         $($made)+ { $($field: $crate::state::codec::numbered::variant!(missing $field $field $(, or $missing)?)),* }
     }};
+    (outline) => {
+        Vec::new()
+    };
+    (outline ($inner:ident)) => {
+        $crate::state::codec::fields::Field::outline($inner).into_fields(stringify!($inner))
+    };
+    (outline { $($field:ident),* }) => {
+        vec![$((stringify!($field), $crate::state::codec::fields::Field::outline($field))),*]
+    };
 }
 
 pub(crate) use {choice, message, numbers, variant};

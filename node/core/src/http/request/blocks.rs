@@ -40,10 +40,6 @@ impl BlockBuffer {
         len.next_multiple_of(BLOCK_BYTES).min(self.expected_len).max(len)
     }
 
-    pub(super) fn first_block(&self) -> Option<&[u8]> {
-        self.blocks.first().map(Vec::as_slice)
-    }
-
     pub(super) fn push(&mut self, mut data: &[u8]) {
         while !data.is_empty() {
             match self.blocks.last_mut().filter(|block| block.len() < block.capacity()) {

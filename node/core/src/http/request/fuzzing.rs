@@ -285,7 +285,7 @@ fn lines(bytes: &[u8]) {
     runtime.block_on(async {
         let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), MAX_LINE_BYTES).unwrap();
         let mut expected = text.split(|byte| *byte == b'\n').peekable();
-        while let Ok(line) = lines.next(|_| Failure::new(kvfleet_api::Code::ValueTooLarge, "")).await {
+        while let Ok(line) = lines.next(|| Failure::new(kvfleet_api::Code::ValueTooLarge, "")).await {
             let next = expected.next();
             let Some(line) = line else {
                 assert!(next.is_none_or(<[u8]>::is_empty) && expected.peek().is_none(), "lines are missing");

@@ -85,8 +85,8 @@ impl<'u> LineReader<'u> {
     /// Returns the next line as UTF-8, without its line break, or `None` after the last line.
     ///
     /// # Errors
-    /// `too_long`, called with the start of the line; the errors of [`RequestBody::read`] and of [`Transcoder`].
-    pub(in crate::http) async fn next(&mut self, too_long: impl Fn(&[u8]) -> Failure) -> Result<Option<Bytes>, Failure> {
+    /// `too_long` for a line above the maximum; the errors of [`RequestBody::read`] and of [`Transcoder`].
+    pub(in crate::http) async fn next(&mut self, too_long: impl Fn() -> Failure) -> Result<Option<Bytes>, Failure> {
         loop {
             let rest = self.buffer.get(self.searched..).unwrap_or_default();
             if let Some(offset) = rest.iter().position(|byte| *byte == b'\n') {
@@ -97,7 +97,7 @@ impl<'u> LineReader<'u> {
             }
             self.searched = self.buffer.len();
             if self.line_start.len() + self.searched > self.max_line_bytes {
-                return Err(too_long(self.line_start.first_block().unwrap_or(&self.buffer)));
+                return Err(too_long());
             }
             if self.is_eof {
                 let last = self.line_start.take_with(self.buffer.split().freeze());
@@ -111,12 +111,6 @@ impl<'u> LineReader<'u> {
             }
             self.fill().await?;
         }
-    }
-
-    /// The text after the last line: at least `bytes` of it, unless the body ends or fails first.
-    pub(in crate::http) async fn peek(&mut self, bytes: usize) -> &[u8] {
-        while self.buffer.len() < bytes && !self.is_eof && self.fill().await.is_ok() {}
-        &self.buffer
     }
 
     /// Appends the next chunk to the buffer.
@@ -182,10 +176,10 @@ mod tests {
         let waiting = SharePool::new(2);
         let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), 1 << 20).unwrap();
         for line in expected {
-            assert!(lines.next(|_| panic!("too long")).await.unwrap().unwrap() == line);
+            assert!(lines.next(|| panic!("too long")).await.unwrap().unwrap() == line);
             assert!(memory.held() >= 2 * line.len() as u64);
         }
-        assert!(lines.next(|_| panic!("too long")).await.unwrap().is_none());
+        assert!(lines.next(|| panic!("too long")).await.unwrap().is_none());
         assert!(!lines.buffer.try_reclaim(5 * LONG_LINE_BYTES), "the buffer has grown");
     }
 
@@ -203,7 +197,7 @@ mod tests {
             let waiting = SharePool::new(2);
             let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), 1_024).unwrap();
             let mut held = Vec::new();
-            while lines.next(|_| panic!("too long")).await.unwrap().is_some() {
+            while lines.next(|| panic!("too long")).await.unwrap().is_some() {
                 held.push(memory.held());
             }
             let window = 1_u64 << window_log;

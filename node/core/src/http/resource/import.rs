@@ -186,9 +186,7 @@ impl Import<'_> {
     async fn read_batch(&mut self, lines: &mut LineReader<'_>) -> Result<BatchEnd, Failure> {
         let limit = self.admission.tenant().config.limits.max_value_size;
         while !self.batch.is_full() {
-            let next = lines
-                .next(|start| format::explain_start(start).unwrap_or_else(|| value_too_large(limit)))
-                .await;
+            let next = lines.next(|| format::with_remedy(value_too_large(limit))).await;
             self.pacer.charge_bytes(lines.take_uncharged());
             let Some(line) = next.transpose() else {
                 return Ok(BatchEnd::EndOfBody);
@@ -204,7 +202,7 @@ impl Import<'_> {
             let read = match self.blank_lines {
                 0 => match json::parse(&line) {
                     Ok(parsed) => self.add_line(&line, parsed).await,
-                    Err(failure) => Err(Box::pin(format::explain(&line, lines)).await.unwrap_or(failure)),
+                    Err(failure) => Err(format::with_remedy(failure)),
                 },
                 1..=MAX_BLANK_LINES => Ok(None),
                 _ => Err(too_many_blank_lines()),

@@ -155,10 +155,9 @@ async fn common_ndjson_media_types_are_accepted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn other_formats_are_named_with_a_documented_conversion() {
+async fn other_formats_are_refused_with_the_cause_and_a_remedy() {
     let limits = limits(|limits| limits.max_value_size = 1 << 10);
     let client = Client::with_limits(limits).await;
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/api/export-import.md")).unwrap();
     let record = json!({"key": "a", "value": {"flags": 1}});
     let pair = json!({"key": "YQ==", "create_revision": 2, "mod_revision": 2, "version": 1, "value": "eA=="});
     let etcd = |count| {
@@ -168,37 +167,37 @@ async fn other_formats_are_named_with_a_documented_conversion() {
         )
     };
     let consul = json!({"key": "a", "flags": 0, "value": "eA=="});
-    for (body, hint) in [
-        (json!([record]).to_string(), "a JSON array"),
-        (format!("{:#}", json!([record])), "a JSON array"),
-        (json!(vec![&record; 5_000]).to_string(), "a JSON array"),
-        (format!("{record:#}\n{record:#}\n"), "indented JSON"),
-        ("{\"key\": \"a\",\r\n \"value\": 1}".to_owned(), "indented JSON"),
-        (format!("{record}{record}"), "several JSON objects"),
-        (format!("{record}\n{{\"key\":\"b\",\"val"), "is cut off"),
-        ("key,value\r\na,1\r\n".to_owned(), "CSV"),
-        ("\"key\";\"value\"\n\"a\";\"1\"\n".to_owned(), "CSV"),
-        ("key\tvalue\na\t1\n".to_owned(), "CSV"),
-        (etcd(1), "an etcd dump"),
-        (etcd(5_000), "an etcd dump"),
-        (etcd(1).replace(r#"{""#, "{\n  \""), "an etcd dump"),
-        (pair.to_string(), "an etcd dump"),
-        (format!("{:#}", json!([consul])), "a Consul dump"),
-        (consul.to_string(), "a Consul dump"),
+    let has_remedy = |detail: &str| detail.contains("takes NDJSON") && detail.contains("`kubectl kv import`");
+    for (body, cause) in [
+        (json!([record]).to_string(), "invalid type: sequence"),
+        (format!("{:#}", json!([record])), "invalid type: sequence"),
+        (json!(vec![&record; 5_000]).to_string(), "invalid type: sequence"),
+        (format!("{record:#}\n{record:#}\n"), "EOF while parsing"),
+        ("{\"key\": \"a\",\r\n \"value\": 1}".to_owned(), "EOF while parsing"),
+        (format!("{record}{record}"), "trailing characters"),
+        (format!("{record}\n{{\"key\":\"b\",\"val"), "EOF while parsing"),
+        ("key,value\r\na,1\r\n".to_owned(), "expected value"),
+        ("\"key\";\"value\"\n\"a\";\"1\"\n".to_owned(), "invalid type: string"),
+        ("key\tvalue\na\t1\n".to_owned(), "expected value"),
+        (etcd(1), "unknown field `header`"),
+        (etcd(5_000), "unknown field `header`"),
+        (etcd(1).replace(r#"{""#, "{\n  \""), "EOF while parsing"),
+        (pair.to_string(), "unknown field `mod_revision`"),
+        (format!("{:#}", json!([consul])), "invalid type: sequence"),
+        (consul.to_string(), "unknown field `flags`"),
         (
             r#"[{"LockIndex":0,"Key":"a","Flags":0,"Value":"eA=="}]"#.to_owned(),
-            "a Consul dump",
+            "invalid type: sequence",
         ),
-        ("greeting\nhello\n".to_owned(), "one JSON object"),
+        ("greeting\nhello\n".to_owned(), "expected value"),
     ] {
         let refused = import(&client, body).await;
-        assert_eq!(refused.error(), (400, Code::InvalidBody), "{hint}");
+        assert_eq!(refused.error(), (400, Code::InvalidBody), "{cause}");
         let detail = refused.problem().detail;
-        assert!(detail.contains(hint), "{hint}: {detail}");
-        if let Some(command) = detail.split('`').find(|quoted| quoted.starts_with("jq ")) {
-            assert!(manual.contains(command), "docs/api/export-import.md lacks {command}");
-        }
+        assert!(detail.contains(cause) && has_remedy(&detail), "{cause}: {detail}");
     }
+    let overlong = import(&client, format!("[{}", "1,".repeat(9 << 20))).await.problem();
+    assert!(overlong.status == 413 && has_remedy(&overlong.detail), "{overlong:?}");
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     std::io::Write::write_all(&mut gzip, records(0..2).as_bytes()).unwrap();
     let detail = import(&client, gzip.finish().unwrap()).await.problem().detail;

@@ -2,7 +2,8 @@
 
 use std::{fs, path::Path};
 
-use kvfleet_crds::{KvBackup, KvCluster, Tenant, cluster, definition, reference};
+use kvfleet_crds::{KvBackup, KvCluster, Tenant, cluster, definition, reference, tenant::TenantPolicy};
+use kvfleet_policy::LIMITS;
 use serde_json::{Value, json};
 
 fn checkout() -> &'static Path {
@@ -189,6 +190,16 @@ fn examples_round_trip() {
                 other => panic!("{name}: unexpected kind {other:?}"),
             };
             contains(&read.unwrap(), &input, &name);
+
+            // The sections of the limits are maps, which keep an unknown field.
+            let tenant = (input["kind"] == "Tenant").then_some(&input["spec"]);
+            let tenancy = ["/spec/tenancy/defaults", "/spec/tenancy/ceilings"].map(|pointer| input.pointer(pointer));
+            for policy in tenancy.into_iter().chain([tenant]).flatten() {
+                let policy: TenantPolicy = serde_json::from_value(policy.clone()).unwrap();
+                for path in policy.values().into_keys().filter(|path| path != "weight") {
+                    assert!(LIMITS.iter().any(|limit| limit.path == path), "{name}: {path} is not a field");
+                }
+            }
             documents += 1;
         }
     }

@@ -31,6 +31,7 @@ test: ## run test-rust and test-python together; needs no root or cluster
 	@dev/preflight rust python disk=10
 	dev/cargo nextest --tests --no-run
 	@$(MAKE) build
+	@echo "Running the Rust and Python tests. Each prints its results when it ends."
 	@dev/in-memory $(TOGETHER) --assume-old=build test-rust test-python
 test-rust: build ## run the Rust tests that need only loopback (ARGS=filter)
 	$(NEXTEST) --tests $(ARGS)

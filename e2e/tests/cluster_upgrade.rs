@@ -1,4 +1,4 @@
-//! Upgrades the chart, operator and members from the release in `KVFLEET_RELEASE` to this version: `make test-upgrade-cluster`.
+//! Upgrades the chart, operator and members from the release in `KVFLEET_RELEASE` to this version: `dev/cluster/upgrade`.
 //!
 //! The previous release is upgraded one member at a time. An older one is below the floor, and is upgraded through hibernation.
 //! The clusters are under write load throughout. Afterwards every acknowledged write, token and backup must still work.
@@ -30,7 +30,7 @@ const TENANT: &str = "apiVersion: kvfleet.dev/v1alpha1\nkind: Tenant\nmetadata: 
 
 #[test]
 fn a_release_is_upgraded() -> Result<()> {
-    let release = std::env::var("KVFLEET_RELEASE").context("KVFLEET_RELEASE names no release: run `make test-upgrade-cluster`")?;
+    let release = std::env::var("KVFLEET_RELEASE").context("KVFLEET_RELEASE names no release: run `dev/cluster/upgrade`")?;
     // Dropped last, so that a failing test prints the log of the operator that failed.
     let _restore = chart::RestoreGuard;
     install(&release)?;

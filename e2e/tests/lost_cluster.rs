@@ -1,4 +1,4 @@
-//! Manifests, the bucket's files and the key recover every tenant after the kind cluster is deleted. `make test-lost-cluster` runs this
+//! Manifests, the bucket's files and the key recover every tenant after the kind cluster is deleted. `make test-disasters` runs this
 //! test, which creates both kind clusters itself.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
@@ -82,7 +82,7 @@ fn new_kind_cluster_with_more_shards_recovers_every_tenant() -> Result<()> {
     let cluster = std::env::var("CLUSTER").unwrap_or_default();
     ensure!(
         cluster.ends_with("-lost"),
-        "this test deletes the kind cluster $CLUSTER: run `make test-lost-cluster`"
+        "this test deletes the kind cluster $CLUSTER: run `make test-disasters`"
     );
     let folder = tempfile::tempdir()?;
     let key = Key::generate()?;

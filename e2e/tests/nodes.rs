@@ -1,6 +1,6 @@
 //! Members on a multi-node Kubernetes cluster: spread, a drain, and the loss of a node with its disk.
 //!
-//! This is a separate test binary, for `make test-nodes`, because it needs three workers and destroys one. The pods that must survive
+//! This is a separate test binary, for `make test-disasters`, because it needs three workers and destroys one. The pods that must survive
 //! (operator, DNS, volume provisioner and load generator) run on the control plane.
 
 use std::{
@@ -25,7 +25,7 @@ const TAINT: &str = "node-role.kubernetes.io/control-plane:NoSchedule";
 #[test]
 fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     let workers = kubectl::run(&["get", "nodes", WORKERS, "-o", "name"])?;
-    ensure!(workers.lines().count() == 3, "three workers are needed: run `make test-nodes`");
+    ensure!(workers.lines().count() == 3, "three workers are needed: run `make test-disasters`");
     let namespace = Namespace::new("nodes")?;
     let probe = move_pods_to_control_plane(&namespace)?;
     namespace.apply(&manifest::store("spread", 3, ""))?;
@@ -101,7 +101,7 @@ fn lose_node(namespace: &Namespace) -> Result<()> {
     let before = namespace.voters("spread")?;
     let primary = namespace.primary("spread")?;
     let node = namespace.pod_field(&primary, ".spec.nodeName")?;
-    let engine = std::env::var("KVFLEET_E2E_ENGINE").context("KVFLEET_E2E_ENGINE is not set: run `make test-nodes`")?;
+    let engine = std::env::var("KVFLEET_E2E_ENGINE").context("KVFLEET_E2E_ENGINE is not set: run `make test-disasters`")?;
     // Not `kill`: the engine's restart policy could bring the node back.
     let stopped = Command::new(&engine).args(["stop", "-t", "0", &node]).output()?;
     ensure!(

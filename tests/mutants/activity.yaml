@@ -3,7 +3,7 @@ proves: a credential sees only entries whose key it may read
 file: node/core/src/app/activity.rs
 find: "may_read(request.key.as_deref().unwrap_or_default())"
 replace: "request.key.is_none() || may_read(request.key.as_deref().unwrap_or_default())"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_activity.py, -k, rules_allow]
 ---
 name: slow-requests-name-other-callers
@@ -11,7 +11,7 @@ proves: the callers of other entries need access to all keys
 file: node/core/src/app/activity.rs
 find: "request.caller != reader.subject"
 replace: "request.caller == reader.subject"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_activity.py, -k, rules_allow]
 ---
 name: hot-keys-ignore-the-rules
@@ -19,7 +19,7 @@ proves: a credential sees only hot keys that it may read
 file: node/core/src/app/activity.rs
 find: "permissions.allows(Scope::Read, &hot.key)"
 replace: "!hot.key.is_empty()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_activity.py, -k, rules_allow]
 ---
 name: a-reader-resets-the-slow-log
@@ -27,7 +27,7 @@ proves: SLOWLOG RESET needs both scopes on all keys
 file: node/core/src/app/activity.rs
 find: "&& permissions.allows(Scope::Write, \"\")"
 replace: "|| permissions.allows(Scope::Write, \"\")"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_activity.py, -k, rules_allow]
 ---
 name: tenants-share-a-meter
@@ -35,7 +35,7 @@ proves: a tenant sees no entry of another
 file: node/core/src/metering/table.rs
 find: "meters.entry(tenant)"
 replace: "meters.entry(tenant.min(TenantId(1)))"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_activity.py, -k, format_of_redis]
 ---
 name: a-slow-command-shows-its-value
@@ -43,7 +43,7 @@ proves: an entry has a key, and no other argument
 file: node/src/redis/timing.rs
 find: "keys.and_then(|mut keys| keys.next())"
 replace: "keys.and(words.last())"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_activity.py, -k, format_of_redis]
 ---
 name: the-metrics-port-names-tenants
@@ -51,5 +51,5 @@ proves: the report is anonymous without tenant metrics
 file: node/core/src/activity/routes.rs
 find: "tenant.name = None"
 replace: "tenant.uid.shrink_to_fit()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_activity.py, -k, counted_once]

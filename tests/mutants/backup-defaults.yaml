@@ -3,7 +3,7 @@ proves: an omitted --retention means the recorded one
 file: backup/src/agent/settings.rs
 find: "options.retention.or(recorded.retention(writer)).or(default)"
 replace: "options.retention.or(default).or(Some(DEFAULT_RETENTION))"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, back_up_without_flags]
 ---
 name: prune-shortens-another-backup
@@ -11,7 +11,7 @@ proves: --retention with --writer leaves the other backups alone
 file: backup/src/cli/prune.rs
 find: "|selected| selected == writer"
 replace: "|selected| selected.len() <= writer.len()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, add_short_backup]
 ---
 name: an-agent-prunes-another-backup
@@ -19,7 +19,7 @@ proves: an agent applies its retention only to its own backup
 file: backup/src/agent/supervisor.rs
 find: ".filter(|_| writer == own)"
 replace: ".filter(|_| !own.is_empty())"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, omitted_flag_deletes]
 ---
 name: a-new-writer-stores-readable-records
@@ -27,7 +27,7 @@ proves: a new writer needs --recipient in an encrypted repository
 file: backup/src/agent/settings.rs
 find: "has_encrypted_backup(repository).await?\n"
 replace: "has_encrypted_backup(repository).await? && options.full\n"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, lost_cluster]
 ---
 name: an-agent-forgets-a-shard
@@ -35,7 +35,7 @@ proves: an omitted --shards means the recorded number
 file: backup/src/agent/settings.rs
 find: "Ok(shards.unwrap_or_default())"
 replace: "Ok(shards.unwrap_or_default().min(1))"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_backups.py, -k, omitted_shards]
 fails_with: the problem
 ---
@@ -44,7 +44,7 @@ proves: a tenant on an unknown shard counts in the status
 file: backup/src/agent/moves.rs
 find: "if !locations.is_served(name) {"
 replace: "if locations.is_served(name) {"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_backups.py, -k, unknown_shard]
 fails_with: the problem
 ---
@@ -53,7 +53,7 @@ proves: --tenants creates no tenant after a forced promotion has missed one
 file: backup/src/restore/standby/guard.rs
 find: "state.mode == Mode::Force && ("
 replace: "state.mode == Mode::Promote && ("
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_missing_tenants.py]
 ---
 name: promote-trusts-a-slow-clock
@@ -61,7 +61,7 @@ proves: a slow clock does not make late points fresh
 file: backup/src/restore/standby/freshness.rs
 find: "self.since_ms + self.lead_ms"
 replace: "self.since_ms"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/standby, -k, arrive_late]
 ---
 name: a-forced-promotion-completes-without-data

@@ -17,7 +17,7 @@ proves: a damaged backup is not current
 file: backup/src/agent/status.rs
 find: "self.has_all_shards && damage.is_none()"
 replace: "self.has_all_shards"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups, -k, not_current]
 ---
 name: a-moved-object-is-accepted
@@ -32,7 +32,7 @@ proves: naming a tenant does not undo its restore
 file: backup/src/recovery/point.rs
 find: "Some(EndCause::Replaced)"
 replace: "Some(EndCause::Deleted)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups, -k, restore_discarded]
 ---
 name: a-repeated-restore-resets-later-tenants
@@ -40,7 +40,7 @@ proves: a restore that runs again does not replace the records of a tenant that 
 file: backup/src/restore/plan.rs
 find: let is_kept = certain.contains(name)
 replace: let is_kept = !certain.is_empty()
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "restore::repeated_restore"]
 ---
 name: a-restore-fills-another-owners-tenant
@@ -48,7 +48,7 @@ proves: a restore does not give records to another owner's tenant that has the s
 file: backup/src/restore/plan.rs
 find: if former == *owner {
 replace: if former == *owner || !owner.is_empty() {
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "restore::refused_restore"]
 ---
 name: a-restore-ignores-a-loss
@@ -56,7 +56,7 @@ proves: a restore without a time is refused after a loss of data
 file: backup/src/recovery/point.rs
 find: "if !follows_restore {"
 replace: "if !follows_restore && name.is_empty() {"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups, -k, after_a_loss]
 ---
 name: a-restore-ignores-an-earlier-cluster
@@ -64,7 +64,7 @@ proves: a restore does not take the backup of a cluster that was created again b
 file: backup/src/recovery/open.rs
 find: "is_too_early || selection.implied_cluster"
 replace: "is_too_early && selection.implied_cluster"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups, -k, created_again]
 ---
 name: a-restore-ignores-the-fingerprint
@@ -86,7 +86,7 @@ proves: a restore does not choose between a cluster and its copy
 file: backup/src/recovery/writers.rs
 find: "other.first_copy_ms().is_none()"
 replace: "other.first_copy_ms().is_some()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups, -k, copy_of_the_volumes]
 ---
 name: an-older-copy-repeats-records
@@ -94,7 +94,7 @@ proves: the older full copy continues after the last record that was sent
 file: backup/src/merge/state.rs
 find: "self.key <= self.destination.sent"
 replace: "self.key < self.destination.sent"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups, -k, older_copy_replaces]
 ---
 name: any-overwrite-value-replaces-records
@@ -102,7 +102,7 @@ proves: only the target cluster's id acknowledges that a restore replaces record
 file: backup/src/restore/plan.rs
 find: id.trim().eq_ignore_ascii_case(cluster)
 replace: id.is_empty() == cluster.is_empty()
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "restore::refused_restore"]
 ---
 name: backup-accepts-stream-with-missing-entry
@@ -124,7 +124,7 @@ proves: a backup starts a new timeline if the shard has lost a write that only a
 file: backup/src/agent/session.rs
 find: if from != begin.from && from != begin.view {
 replace: if from != begin.from && from == begin.view {
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "agent::history::lost_write_that_only_a_full_copy"]
 ---
 name: backup-resumes-across-a-gap
@@ -132,7 +132,7 @@ proves: an agent does not continue a chain that has a gap in the repository
 file: backup/src/agent/summary.rs
 find: (increment.id.from..increment.id.to).contains(reach)
 replace: (Position::default()..increment.id.from.max(increment.id.to)).contains(reach)
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "agent::resume::gap_in_the_repository"]
 ---
 name: the-newest-chain-is-pruned
@@ -147,5 +147,5 @@ proves: kvbackup changes nothing while a shard is below the floor
 file: backup/src/members/shard.rs
 find: "Some(level) if level < LEVEL_FLOOR =>"
 replace: "Some(level) if level < LEVEL_FLOOR - 1 =>"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/compat/members/test_low_level.py, -k, restore_is_refused]

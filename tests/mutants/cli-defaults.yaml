@@ -3,7 +3,7 @@ proves: kubectl kv does not call a cluster healthy whose pods are not ready
 file: cli/src/fleet/summary/observed.rs
 find: "(Some(false), _) => Observation::NotReady,"
 replace: "(Some(false), _) => Observation::Hidden,"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_outdated_status.py, -k, follows_the_pods]
 ---
 name: a-missing-permission-is-an-outage
@@ -11,7 +11,7 @@ proves: a member that the caller may not reach does not count as lost
 file: cli/src/fleet/summary/observed.rs
 find: ".filter(|response| !response.is_denied)"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_outdated_status.py, -k, one_pod]
 fails_with: the health
 ---
@@ -20,7 +20,7 @@ proves: kubectl kv failover does not confirm a primary that the members contradi
 file: cli/src/operations/failover/request.rs
 find: "Some(cause) if !observed.shards.iter().any(is_confirmed)"
 replace: "Some(cause) if observed.shards.iter().any(is_confirmed)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_outdated_status.py, -k, new_primary]
 ---
 name: an-import-overwrites-without-consent
@@ -28,7 +28,7 @@ proves: an import that cannot see existing keys in advance does not replace them
 file: cli/src/import.rs
 find: "let mut may_overwrite = args.confirmation.is_given();"
 replace: "let mut may_overwrite = args.confirmation.is_given() || args.on_conflict.is_none();"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_import_defaults.py, -k, consent]
 ---
 name: a-dry-run-of-a-pipe-assumes-consent
@@ -36,7 +36,7 @@ proves: a dry run fails at the existing keys at which the import of a pipe stops
 file: cli/src/import.rs
 find: "let may_replace = may_overwrite || import.source.is_repeatable();"
 replace: "let may_replace = may_overwrite || args.dry_run || import.source.is_repeatable();"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_import_defaults.py, -k, predicts]
 ---
 name: an-import-with-refused-records-succeeds
@@ -44,7 +44,7 @@ proves: an import that leaves out invalid records exits with 8
 file: cli/src/import/report.rs
 find: "result.is_ok() && self.summary.refused > 0"
 replace: "result.is_ok() && self.summary.refused > 1"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_import_defaults.py, -k, incomplete]
 ---
 name: a-console-link-is-in-a-command-line
@@ -52,7 +52,7 @@ proves: the browser gets a private file instead of the sign-in link
 file: cli/src/console/browser.rs
 find: "let path = file.path().to_owned();"
 replace: "let path = file.path().join(link);"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_console_server.py, -k, private_file]
 ---
 name: a-sync-of-a-full-source-skips-the-last-changes
@@ -62,5 +62,5 @@ find: |-
   pass::copy(pair, report, |_| Ok(()))?;
       pass::compare(pair, report)
 replace: report.equal(pair.databases)
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_evidence.py, -k, full_source_is_followed]

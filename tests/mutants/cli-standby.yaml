@@ -17,7 +17,7 @@ proves: kubectl kv promote loses writes only with --force
 file: cli/src/operations/promote.rs
 find: 'present.max(if args.force'
 replace: 'present.max(if args.force || args.no_wait'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_standby_promote.py, -k, planned_promotion]
 ---
 name: promote-ignores-the-answer
@@ -25,7 +25,7 @@ proves: kubectl kv promote changes nothing without confirmation
 file: cli/src/operations/promote.rs
 find: '{manner}", label(&cluster)))?;'
 replace: '{manner}", label(&cluster))).ok();'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_standby_promote.py, -k, unconfirmed_request]
 ---
 name: promote-patches-a-replaced-standby
@@ -33,7 +33,7 @@ proves: a confirmation applies only to the KvRestore that was shown
 file: cli/src/operations/promote.rs
 find: '{"uid": shown.uid()}'
 replace: '{"name": name}'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_standby_promote.py, -k, answer_applies]
 ---
 name: promote-reports-an-earlier-cluster
@@ -41,7 +41,7 @@ proves: the completed KvRestore of a deleted cluster is not reported as a promot
 file: cli/src/operations/promote.rs
 find: '!restore.has_started_in(cluster)'
 replace: 'restore.status.is_none()'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_standby_promote.py, -k, forced_promotion]
 ---
 name: restore-command-accepts-a-standby
@@ -49,5 +49,5 @@ proves: kubectl kv restore queues no restore that would replace the records afte
 file: cli/src/operations/restore.rs
 find: '&& !restore.is_completed()'
 replace: '&& restore.is_completed()'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_standby_promote.py, -k, unconfirmed_request]

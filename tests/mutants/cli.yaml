@@ -3,7 +3,7 @@ proves: a command whose response is lost changes a record only once
 file: cli/src/records/update/request.rs
 find: 'format!("\"{id}\"")'
 replace: "random_id().unwrap()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_updates.py, -k, lost_response]
 ---
 name: a-console-link-works-twice
@@ -18,7 +18,7 @@ proves: a credential plugin never consumes the data on stdin
 file: cli/src/connect/transport/exec.rs
 find: "Stdio::null()"
 replace: "Stdio::inherit()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_kubeconfig.py, -k, gets_stdin]
 ---
 name: a-failover-succeeds-with-another-primary
@@ -33,7 +33,7 @@ proves: a write that was certainly rejected exits with 6, not 7
 file: cli/src/connect/retry.rs
 find: "start.elapsed() * 2 >"
 replace: "start.elapsed() / 100 >"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_connect.py, -k, keeps_its_outcome]
 ---
 name: a-restart-succeeds-with-old-pods
@@ -48,7 +48,7 @@ proves: an endpoint in the environment cannot make the target of a restore look 
 file: cli/src/operations/restore/targets.rs
 find: context.options.is_for_one_tenant()
 replace: context.options.is_direct()
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_target_names.py, -k, restore_does_not_count]
 ---
 name: a-stale-status-is-called-healthy
@@ -70,7 +70,7 @@ proves: a server certificate in the CA bundle is valid only for its own names
 file: cli/src/connect/transport/tls.rs
 find: "verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;"
 replace: "let _ = verify_server_name(&ParsedCertificate::try_from(leaf)?, name);"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_kubeconfig.py, -k, leaf]
 ---
 name: an-empty-prefix-allows-all-keys
@@ -106,7 +106,7 @@ proves: a write to the API server stays unknown if only its retry was not sent
 file: cli/src/connect/transport.rs
 find: "response.status().is_server_error()"
 replace: "false"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_kubeconfig.py, -k, outcome_is_unknown]
 ---
 name: the-console-accepts-a-foreign-host
@@ -125,7 +125,7 @@ find: |-
 replace: |-
   .header("prefer", "return=minimal");
           match send(entity_tag(revision).map(|_| request)?).await {
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_console_server.py, -k, ttl_edit]
 ---
 name: a-move-overwrites-a-concurrent-pin
@@ -133,7 +133,7 @@ proves: kubectl kv move keeps the pins that others write at the same time
 file: cli/src/operations/cluster.rs
 find: '{"resourceVersion": read.resource_version()}'
 replace: '{"name": read.name_any()}'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_move_pin.py, -k, concurrent_commands]
 ---
 name: a-move-pins-the-name-of-a-rejected-tenant
@@ -141,7 +141,7 @@ proves: kubectl kv move -t never moves another team's tenant of the same name
 file: cli/src/operations/placement/selection.rs
 find: if tenant.shard.is_some() {
 replace: if tenant.object.is_some() {
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_move_pin.py, -k, rejected_tenant]
 ---
 name: a-move-succeeds-before-its-commit

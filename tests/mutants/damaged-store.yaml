@@ -3,7 +3,7 @@ proves: a member with a damaged journal gives no wrong answer
 file: node/state/src/storage/fjall_store.rs
 find: "Self::open_with(directory, OnInconsistency::Refuse)"
 replace: "Self::open_with(directory, OnInconsistency::Open)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "damaged_journal_is_rebuilt"]
 ---
 name: tables-may-be-ahead-of-the-journal
@@ -95,7 +95,7 @@ proves: a damaged store is kept if the log cannot rebuild it
 file: node/src/lifecycle/stores.rs
 find: "log.purged().is_none() && log.last().is_some()"
 replace: "log.last().is_some()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "sole_voter_that_cannot_rebuild"]
 ---
 name: a-sole-voter-confirms-its-own-rows

@@ -18,7 +18,7 @@ file: node/src/redis/executor/overlay/plan.rs
 find: "put.paged.id != stored.id || put.pages.is_empty()"
 replace: "true"
 check: [dev/pytest, tests/compat/members/test_wrong_digest.py, -k, torn_collection]
-prepare: [[make, programs]]
+prepare: [[make, build]]
 ---
 name: a-digest-is-corrected-twice
 proves: a repeated correction changes nothing

@@ -68,7 +68,7 @@ file: node/core/src/admin/copy.rs
 find: "if !is_whole(&point.view) {"
 replace: "if false {"
 check: [dev/pytest, tests/backups/standby/test_long_writes.py]
-prepare: [[make, programs]]
+prepare: [[make, build]]
 ---
 name: a-pop-outruns-the-margin
 proves: a worker can record every element that it has popped

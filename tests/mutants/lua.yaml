@@ -5,7 +5,7 @@ file: node/src/lua/library/state.rs
 rebuild: true
 find: 'self.json.set(JsonSettings::default());'
 replace: 'self.json.set(self.json.get());'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "lasts_for_one"]
 ---
 name: setresp-outlives-its-script
@@ -14,7 +14,7 @@ file: node/src/lua/library/state.rs
 rebuild: true
 find: 'self.protocol.set(Protocol::Resp2);'
 replace: 'self.protocol.set(self.protocol.get());'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "lasts_for_one"]
 ---
 name: setfenv-outlives-its-run
@@ -22,7 +22,7 @@ proves: a cached script starts with the shared globals
 file: node/src/lua/environment.lua
 find: 'setfenv(script, globals._G)'
 replace: 'getfenv(script)'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "lasts_for_one"]
 ---
 name: getfenv-exposes-the-interpreter
@@ -31,7 +31,7 @@ file: node/src/lua/library/fenv.rs
 rebuild: true
 find: '*environment != lua.globals()'
 replace: '*environment != lua.globals() || true'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "cannot_reach"]
 ---
 name: loadstring-exposes-the-interpreter
@@ -39,7 +39,7 @@ proves: loaded code has the globals of a script
 file: node/src/lua/environment.lua
 find: 'return setfenv(chunk, globals._G)'
 replace: 'return chunk'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "cannot_reach"]
 ---
 name: loadstring-accepts-bytecode
@@ -47,7 +47,7 @@ proves: loadstring compiles only text
 file: node/src/lua/environment.lua
 find: 'loadstring(" " .. text, name)'
 replace: 'loadstring(text, name)'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "cannot_reach"]
 ---
 name: pairs-exposes-a-shared-table
@@ -55,7 +55,7 @@ proves: iteration returns the proxy, not the table behind it
 file: node/src/lua/environment.lua
 find: 'or next, target, nil'
 replace: 'or next, contents_of[target] or target, nil'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "cannot_reach"]
 ---
 name: a-script-registers-a-finalizer
@@ -63,7 +63,7 @@ proves: no code of a script runs during a later one
 file: node/src/lua/environment.lua
 find: 'if with_metatable then'
 replace: 'if with_metatable then return newproxy(true) elseif false then'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "cannot_reach"]
 ---
 name: cmsgpack-nests-deeper
@@ -72,7 +72,7 @@ file: node/src/lua/library/cmsgpack.rs
 rebuild: true
 find: 'depth > MAX_NESTING'
 replace: 'depth > 2 * MAX_NESTING'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, "stops_at_its_limit"]
 ---
 name: an-encoder-has-no-output-limit
@@ -81,7 +81,7 @@ file: node/src/lua/library/native.rs
 rebuild: true
 find: "> max_bytes()"
 replace: "> 100 * max_bytes()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, output_is_bounded]
 ---
 name: commands-extend-the-cpu-limit-forever
@@ -89,5 +89,5 @@ proves: an endless loop of commands is ended before the request timeout
 file: node/src/lua/sandbox.rs
 find: "(channel.commands + 1).min(CREDITED_COMMANDS + 10 * postponed_ms)"
 replace: "channel.commands.saturating_add(100)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, endless_calls]

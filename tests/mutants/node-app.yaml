@@ -145,7 +145,7 @@ proves: a response has the record of its own write
 file: node/core/src/app/write.rs
 find: "record.revision == revision"
 replace: "record.revision >= revision"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/model, -k, its_own_write]
 ---
 name: a-writer-may-pop
@@ -167,7 +167,7 @@ proves: a request is admitted again after any log entry
 file: node/core/src/app/admission.rs
 find: "self.applied == view.applied()"
 replace: "self.applied.is_some() == view.applied().is_some()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_revocation.py, -k, ended_credential]
 ---
 name: an-else-branch-is-not-checked

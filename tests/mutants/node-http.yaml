@@ -243,7 +243,7 @@ proves: an unverified email matches no grant
 file: node/core/src/auth/external.rs
 find: '*name != "email" || is_email_verified'
 replace: '*name != "mail" || is_email_verified'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access, -k, test_claims_select_grants]
 ---
 name: one-required-claim-is-enough
@@ -251,7 +251,7 @@ proves: a grant needs all of its claims
 file: node/core/src/auth/external.rs
 find: 'claims.iter().all(|one|'
 replace: 'claims.iter().any(|one|'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access, -k, test_grant_requires_all]
 ---
 name: patch-cost-is-unbounded

@@ -55,7 +55,7 @@ proves: the clients of a member that cannot exit do not wait for it
 file: node/src/lifecycle/disk_monitor.rs
 find: "    sockets::shut_down_all();\n"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "gaps::a_leader_whose_disk_freezes"]
 fails_with: the subscriber's connection is still open
 minutes: 10
@@ -65,5 +65,5 @@ proves: the threads of a large node cannot push a member beyond its memory limit
 file: node/state/src/resources/threads.rs
 find: limit.map_or(usize::MAX, allowed)
 replace: limit.map_or(usize::MAX, |_| usize::MAX)
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "resize::memory_limit_bounds_the_threads"]

@@ -60,7 +60,7 @@ proves: without fdatasync a power cut of real file systems loses acknowledged wr
 file: node/core/src/log/writer.rs
 find: "        self.active.file.flush().map_err(StopReason::Fatal)?;"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "power::a_power_cut_loses_no_acknowledged_write"]
 environment: {KVFLEET_SIZE: quick, KVFLEET_SEED: "2"}
 minutes: 10

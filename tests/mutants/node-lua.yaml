@@ -31,7 +31,7 @@ proves: an evicted child is ended, not reused
 file: node/src/lua/pool.rs
 find: 'state.idle.remove(0);'
 replace: 'return Some(Lease { pool: self, tenant, sandbox: Some(state.idle.remove(0).1) });'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "share_no_child"]
 ---
 name: an-aborted-script-keeps-its-child
@@ -39,7 +39,7 @@ proves: an aborted script does not continue under a later command's credential
 file: node/src/lua/pool.rs
 find: 'Err(ScriptError::Compile(_))'
 replace: 'Err(ScriptError::Compile(_) | ScriptError::Aborted)'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "after_an_aborted"]
 ---
 name: a-script-has-no-cpu-limit
@@ -47,7 +47,7 @@ proves: an endless script is ended before the request timeout
 file: node/src/lua/sandbox.rs
 find: 'used >= CPU_LIMIT'
 replace: 'used >= 100 * CPU_LIMIT'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "over_a_limit"]
 ---
 name: a-script-has-a-larger-heap
@@ -55,7 +55,7 @@ proves: a script cannot use more than 16 MiB
 file: node/src/lua/interpreter.rs
 find: "limit(size::max_bytes())"
 replace: "limit(4 * size::max_bytes())"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, memory]
 ---
 name: a-script-may-be-bytecode
@@ -63,7 +63,7 @@ proves: bytecode, which Lua does not verify, is refused
 file: node/src/lua/interpreter.rs
 find: 'ChunkMode::Text'
 replace: 'if source.starts_with(b"\x1b") { ChunkMode::Binary } else { ChunkMode::Text }'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "are_refused"]
 rebuild: true
 ---
@@ -72,7 +72,7 @@ proves: scripts run under a seccomp filter
 file: node/src/lua/confinement.rs
 find: 'seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?;'
 replace: 'if BpfProgram::try_from(filter).is_ok() { return Ok(()); }'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "is_confined"]
 ---
 name: a-child-outlives-its-member
@@ -80,7 +80,7 @@ proves: an endless script ends with the member
 file: node/src/lua/confinement.rs
 find: 'Some(Signal::KILL)'
 replace: 'Some(Signal::CONT)'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "dies_with_the_member"]
 ---
 name: a-script-writes-to-a-shared-table
@@ -88,7 +88,7 @@ proves: rawset and table.insert leave no state for a later script
 file: node/src/lua/environment.lua
 find: 'error(READ_ONLY, 0)'
 replace: 'return'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state"]
 ---
 name: a-script-changes-the-string-metatable
@@ -96,7 +96,7 @@ proves: a script cannot replace the string methods of a later one
 file: node/src/lua/environment.lua
 find: 'getmetatable("").__metatable ='
 replace: 'local _ ='
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state"]
 ---
 name: a-random-seed-outlives-its-script
@@ -105,5 +105,5 @@ file: node/src/lua/library/state.rs
 rebuild: true
 find: 'self.rng.set(None);'
 replace: 'self.rng.set(self.rng.get());'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "random_seed"]

@@ -24,7 +24,7 @@ proves: the tests detect a stale read from a stopped and replaced leader that sk
 file: node/core/src/raft/read/linearizable.rs
 find: "terms.confirm(core).await"
 replace: "terms.confirm(core).now_or_never().flatten().or(core.views.peek().applied().map(|applied| applied.term))"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "pauses::a_leader_that_was_stopped_serves_no_stale_read"]
 environment: {KVFLEET_SIZE: full, KVFLEET_SCALE: "8"}
 minutes: 10
@@ -127,7 +127,7 @@ proves: followers whose disks pause together neither leave the Service nor exit,
 file: node/core/src/raft/leadership/disk_stall.rs
 find: is_stalled || self.leads_stalled_quorum()
 replace: is_stalled || (self.leads_stalled_quorum() && is_stalled)
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "pauses::followers_that_pause_together"]
 ---
 name: forwarded-requests-bypass-the-rate-limit

@@ -3,7 +3,7 @@ proves: admission refuses a tenant that has left
 file: node/core/src/app/principal.rs
 find: "Some(tenant) if tenant.left_for().is_some()"
 replace: "Some(tenant) if tenant.left_for() == Some(u32::MAX)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_routing.py, -k, feeds_end]
 ---
 name: a-cached-row-outlives-a-move
@@ -11,7 +11,7 @@ proves: a token that was revoked on another shard stays revoked when its tenant 
 file: node/core/src/app/principal.rs
 find: "if tenant != self.id => None"
 replace: "if tenant != self.id => Some(row)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_routing.py, -k, revoked_elsewhere]
 ---
 name: a-finished-move-denies-an-upload
@@ -19,7 +19,7 @@ proves: a request whose tenant disappears with a finished move gets no 401
 file: node/core/src/app/moves.rs
 find: "shards > 1"
 replace: "shards > 16"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_routing.py, -k, upload_that]
 ---
 name: a-consumed-body-is-replayed
@@ -27,7 +27,7 @@ proves: a request is not handled again without a part of its body
 file: node/core/src/http/request/body.rs
 find: "Replay::Copied(_) | Replay::Consumed => return false"
 replace: "Replay::Copied(_) | Replay::Consumed => Vec::new()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_routing.py, -k, upload_that]
 ---
 name: a-new-token-names-the-current-shard
@@ -35,7 +35,7 @@ proves: tokens that members issue name the tenant's origin
 file: node/core/src/auth/credential.rs
 find: "tenant.token_identity(own_shard)"
 replace: "(own_shard, tenant.permanent_id())"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_routing.py, -k, credentials_and_cursors]
 ---
 name: a-silent-new-shard-counts-as-removed
@@ -43,7 +43,7 @@ proves: a token of a shard that is not counted yet gets no 401 while that shard 
 file: node/core/src/ingress/relay.rs
 find: "&& is_older_than(credential, SHARD_COUNT_DELAY)"
 replace: "&& SHARD_COUNT_DELAY > 0"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_routing.py, -k, outlive_their_shard]
 ---
 name: a-search-has-one-round

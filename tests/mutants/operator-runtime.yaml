@@ -17,7 +17,7 @@ proves: a rule whose prefix kubectl dropped is not applied
 file: operator/src/runtime/caches/tenants.rs
 find: '"prefix":null'
 replace: '"prefix":nil'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access, -k, test_prefix_that_kubectl_drops]
 ---
 name: a-failing-shard-pauses-another

@@ -115,7 +115,7 @@ proves: feeds skip pages
 file: node/state/src/state/change.rs
 find: ' && !is_internal_key(&self.key)'
 replace: ''
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_pages.py, -k, hidden]
 ---
 name: event-gets-a-later-paged-value
@@ -123,5 +123,5 @@ proves: the event of a paged collection has its value only at the same revision
 file: node/state/src/state/rows/record.rs
 find: self.revision == earlier.revision
 replace: self.revision >= earlier.revision
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_pages.py, -k, hidden]

@@ -3,7 +3,7 @@ proves: the Python lock releases only its own record
 file: clients/python/src/kvfleet/lock.py
 find: "delete(self._key, if_revision=revision)"
 replace: "delete(self._key)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_lock.py, -x, -k, leaves_its_successor]
 ---
 name: python-lock-counts-from-the-response
@@ -11,7 +11,7 @@ proves: the Python lock counts its TTL from when the write was sent
 file: clients/python/src/kvfleet/lock.py
 find: "candidate.sent_at = now\n            return revision"
 replace: "candidate.sent_at = time.monotonic()\n            return revision"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_lock.py, -x, -k, 80_percent]
 ---
 name: python-child-uses-the-connections-of-its-parent
@@ -19,7 +19,7 @@ proves: a forked child of a Python program opens its own connections
 file: clients/python/src/kvfleet/forks.py
 find: "        pid = os.getpid()"
 replace: "        pid = next(iter(self._values))"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_fork.py, -x, -k, own_connection and blocking]
 ---
 name: python-child-holds-the-lock-of-its-parent
@@ -27,7 +27,7 @@ proves: a forked child neither holds nor releases a Python lock of its parent
 file: clients/python/src/kvfleet/lock.py
 find: "self._fencing_number is not None and self._pid != os.getpid()"
 replace: "False"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_fork.py, -x, -k, neither_holds and blocking]
 ---
 name: python-child-refreshes-the-session-of-its-parent
@@ -35,7 +35,7 @@ proves: only the process that has logged in uses the refresh token
 file: clients/python/src/kvfleet/session.py
 find: "if self._pid != os.getpid():"
 replace: "if False:"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_fork.py, -x, -k, only_the_parent_refreshes]
 ---
 name: python-lock-block-hides-a-loss
@@ -43,7 +43,7 @@ proves: the block of a Python lock raises if the lock was lost
 file: clients/python/src/kvfleet/lock.py
 find: "raise LockLost(message)"
 replace: "return"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_lock.py, -x, -k, only_the_release_notices]
 ---
 name: python-revocation-counts-as-a-read
@@ -51,5 +51,5 @@ proves: a repeatable write of the Python client has an unknown outcome if its re
 file: clients/python/src/kvfleet/connection.py
 find: 'if is_read or request.method == "GET":'
 replace: 'if is_read or is_repeatable or request.method == "GET":'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_both_clients.py, -x, -k, only_a_write_without_a_response]

@@ -55,5 +55,5 @@ proves: a tenant that adds pages reaps its unowned ones first
 file: node/core/src/app/collections/page_debt.rs
 find: "debt >= MIN_DEBT_BYTES"
 replace: "debt >= MIN_DEBT_BYTES << 20"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_pages.py, -k, faster_than]

@@ -3,7 +3,7 @@ proves: an offset beyond maxValueSize is refused before any memory is taken
 file: lib/redis/src/command/string.rs
 find: "db.check_element(length)?;"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/formats, -k, grows_to_the_value_size]
 ---
 name: string-padding-is-not-accounted
@@ -11,7 +11,7 @@ proves: short commands cannot allocate unlimited memory
 file: lib/redis/src/command/string.rs
 find: "db.hold(length - old.len())?;"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/formats, -k, padding_counts]
 ---
 name: bitop-writes-with-read-scope
@@ -19,7 +19,7 @@ proves: BITOP needs write access to its destination
 file: lib/redis/src/command/bitmap.rs
 find: "db.require(Access::Write);"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/formats, -k, sources_need_read]
 ---
 name: pfmerge-writes-with-read-scope
@@ -27,7 +27,7 @@ proves: PFMERGE needs write access to its destination
 file: lib/redis/src/command/hyperloglog.rs
 find: "db.require(Access::Modify);"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/formats, -k, sources_need_read]
 ---
 name: read-only-geo-search-stores
@@ -35,5 +35,5 @@ proves: a read-only script cannot write with GEORADIUS_RO
 file: lib/redis/src/command/geo/query.rs
 find: "Syntax::Radius(Access::Modify)"
 replace: "Syntax::Radius(_)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/formats, -k, cannot_store_a_search]

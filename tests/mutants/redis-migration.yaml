@@ -3,7 +3,7 @@ proves: a different value is a difference
 file: cli/src/migrate/value.rs
 find: 'if !has_same_value {'
 replace: 'if !has_same_value && self.now_ms < 0 {'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_sync.py, -k, each_difference]
 ---
 name: a-redis-comparison-ignores-expiries
@@ -11,7 +11,7 @@ proves: an expiry that differs by a millisecond is a difference
 file: cli/src/migrate/value.rs
 find: '<= self.expiry_tolerance_ms'
 replace: '<= 1 + self.expiry_tolerance_ms'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_sync.py, -k, each_difference]
 ---
 name: a-redis-comparison-ignores-extra-keys
@@ -19,7 +19,7 @@ proves: a key that only the target has is a difference
 file: cli/src/migrate/pass.rs
 find: 'visit_extra(pair, usize::MAX,'
 replace: 'visit_extra(pair, 0,'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_sync.py, -k, each_difference]
 ---
 name: a-redis-comparison-succeeds-on-a-closed-pipe
@@ -27,7 +27,7 @@ proves: only equal servers give exit code 0
 file: cli/src/migrate/report.rs
 find: 'written.map_err(Error::other)'
 replace: 'written.map_err(Error::from)'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_sync.py, -k, closed_pipe]
 ---
 name: a-redis-sync-misses-acknowledgements
@@ -35,7 +35,7 @@ proves: changes to a group are copied although they send no notification
 file: cli/src/migrate/pair.rs
 find: 'if !stream.groups.is_empty()'
 replace: 'if stream.groups.is_empty()'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_sync.py, -k, last_changes]
 ---
 name: a-redis-sync-accepts-partial-notifications
@@ -43,7 +43,7 @@ proves: the source must report all classes of changes
 file: cli/src/migrate/changes.rs
 find: 'letters.chars().all('
 replace: 'letters.chars().any('
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_sync.py, -k, incomplete_notifications]
 ---
 name: a-redis-sync-ignores-a-running-writer
@@ -51,7 +51,7 @@ proves: a sync succeeds only after the writers have paused
 file: cli/src/migrate/changes.rs
 find: 'event != "expired"'
 replace: 'event == "expired"'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_conditions.py, -k, running_writer]
 ---
 name: a-redis-sync-misses-a-flushed-target
@@ -59,7 +59,7 @@ proves: a sync does not succeed after the target was flushed
 file: cli/src/migrate/verdict.rs
 find: "new.replacing != old.replacing"
 replace: "false"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_conditions.py, -k, flush_is_noticed]
 ---
 name: a-redis-sync-trusts-assumed-notifications
@@ -67,7 +67,7 @@ proves: a hidden setting needs a full pass in the pause
 file: cli/src/migrate/changes.rs
 find: "=> Ok(self)"
 replace: "=> Ok(Notifications::Checked)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, one_event]
 ---
 name: a-redis-sync-misses-a-reconfiguration
@@ -75,7 +75,7 @@ proves: a setting that is lowered and restored is noticed
 file: cli/src/migrate/observation.rs
 find: "\"config|set\""
 replace: "\"config|help\""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, briefly_lowered]
 ---
 name: a-redis-sync-undoes-an-early-switch
@@ -83,7 +83,7 @@ proves: a key that another client wrote to the target stops the sync
 file: cli/src/migrate/follow.rs
 find: '== Difference::Extra'
 replace: '== Difference::Missing'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, early_switch]
 ---
 name: a-redis-sync-omits-databases
@@ -91,7 +91,7 @@ proves: only the URL of the source can exclude its databases
 file: cli/src/migrate.rs
 find: "database != 0 && source"
 replace: "database < 0 && source"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, not_omitted]
 ---
 name: a-redis-sync-accepts-an-empty-source
@@ -99,7 +99,7 @@ proves: an empty source does not erase the target
 file: cli/src/migrate.rs
 find: '!pass::has_keys(pair, Side::Source)'
 replace: '!pass::has_keys(pair, Side::Target)'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, empty_source]
 ---
 name: a-redis-sync-accepts-the-same-tenant
@@ -107,5 +107,5 @@ proves: two tokens of one tenant are the same server
 file: cli/src/migrate/endpoint.rs
 find: 'clients.contains(&name)'
 replace: 'clients == name'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, same_tenant]

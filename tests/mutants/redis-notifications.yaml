@@ -3,7 +3,7 @@ proves: a subscriber gets only events of keys that it may read
 file: node/src/redis/executor/notifier/fanout.rs
 find: "recipient.may_read_all || mailbox"
 replace: "!recipient.may_read_all || mailbox"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---
 name: event-uses-the-replaced-credential
@@ -11,7 +11,7 @@ proves: AUTH changes the keys whose events a subscriber gets
 file: node/src/redis/connection/session.rs
 find: "*subscriptions.mailbox.principal.lock() = principal.clone();"
 replace: "let _ = subscriptions;"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---
 name: publish-reaches-every-event-subscriber
@@ -19,7 +19,7 @@ proves: PUBLISH to a channel of events needs access to the channel from each rec
 file: node/src/redis/executor/keyspace/pubsub.rs
 find: "let may_read = mailbox.may_read("
 replace: "let may_read = subscription.is_for_events() || mailbox.may_read("
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---
 name: prefix-credential-sets-notifications
@@ -27,7 +27,7 @@ proves: the setting needs write access to all keys
 file: node/src/redis/executor/keyspace/notify.rs
 find: "self.admit(Keys::None)?;"
 replace: "self.admit(Keys::InBody)?;"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---
 name: pubsub-lists-every-name
@@ -35,7 +35,7 @@ proves: PUBSUB reveals no name outside the prefix
 file: node/src/redis/executor/keyspace/pubsub.rs
 find: "problem.code == Code::ScopeMissing => {}"
 replace: "problem.code == Code::ScopeMissing => names.push(name.clone()),"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_pubsub.py, -k, shows_no_name]
 ---
 name: failed-unit-keeps-its-notification-setting
@@ -43,7 +43,7 @@ proves: a transaction that fails changes no setting
 file: node/src/redis/executor/round.rs
 find: "round.events.flags = flags;"
 replace: "let _ = flags;"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, discarded_work]
 ---
 name: own-write-notifies-twice
@@ -51,7 +51,7 @@ proves: a command does not also send the events of a REST write
 file: node/src/redis/executor/notifier.rs
 find: "_ if self.revisions.contains(&change.revision) => {}"
 replace: "_ if self.revisions.contains(&0) => {}"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, expired_precedes]
 ---
 name: replaced-key-sends-no-expired
@@ -59,7 +59,7 @@ proves: a put over an expired record sends `expired`
 file: node/state/src/state/publisher/tenant_watches.rs
 find: "replaces_expired: change.replaces_expired,"
 replace: "replaces_expired: false,"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, expired_precedes]
 ---
 name: expired-follows-the-new-key
@@ -67,7 +67,7 @@ proves: a round sweeps the expired keys that it has accessed
 file: node/src/redis/executor/notifier.rs
 find: "if round.events.unswept.is_empty() {"
 replace: "if !round.events.unswept.is_empty() {"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, expired_precedes]
 ---
 name: evicted-follows-its-write
@@ -75,7 +75,7 @@ proves: queued changes precede the events of the round
 file: node/src/redis/executor/notifier.rs
 find: "earlier.chain(later)"
 replace: "later.into_iter().chain(earlier)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, evicted_precedes]
 ---
 name: message-overtakes-events
@@ -83,7 +83,7 @@ proves: events, messages and replies keep their order
 file: node/src/redis/executor/notifier/fanout.rs
 find: "!matches!(effect, Effect::Notify(_)) || "
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, ordered_with]
 ---
 name: flush-sends-del
@@ -91,7 +91,7 @@ proves: the late removals of a flush send no events
 file: node/state/src/state/publisher/tenant_watches.rs
 find: "|removal| removal.range_revision"
 replace: "|removal| removal.revision.max(removal.range_revision)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, flushes_and_pages]
 ---
 name: stalled-subscriber-keeps-its-events
@@ -99,7 +99,7 @@ proves: a stalled subscriber cannot disconnect the others
 file: node/src/redis/pubsub/channels.rs
 find: "self.events.lock().clear();"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, only_the_stalled]
 ---
 name: unknown-outcome-keeps-event-subscribers
@@ -107,7 +107,7 @@ proves: a subscriber that may have missed an event is disconnected
 file: node/src/redis/executor/task/commit.rs
 find: "self.notifier.after_unknown_outcome(&round);"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, unknown_outcome]
 ---
 name: hidden-keys-notify

@@ -36,5 +36,5 @@ file: node/src/redis/connection/session/submit.rs
 find: "job.units.iter().all(Unit::is_read)"
 replace: "false"
 check: [dev/pytest, tests/moves/test_routing.py, -k, held_write]
-prepare: [[make, programs]]
+prepare: [[make, build]]
 fails_with: "-TRYAGAIN"

@@ -74,7 +74,7 @@ proves: a drill without --max-age fails for a backup that has stopped
 file: backup/src/cli/drill.rs
 find: "max_age: arguments.max_age.0,"
 replace: "max_age: arguments.max_age.0.filter(|limit| limit.as_secs() != 3_600),"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_choices.py, -k, stopped_backup]
 ---
 name: prune-assumes-a-week
@@ -82,7 +82,7 @@ proves: prune without --retention keeps what the recorded retention keeps
 file: backup/src/cli/prune.rs
 find: ".or(recorded.retention(writer))"
 replace: ".or(Some(Duration::from_hours(168)))"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, back_up_without_flags]
 ---
 name: prune-accepts-an-unknown-retention
@@ -90,7 +90,7 @@ proves: prune without --retention fails if a backup has recorded none
 file: backup/src/cli/prune.rs
 find: "recorded.retention(writer).is_none()) =>"
 replace: "recorded.retention(writer).is_none() && self.now) =>"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, remove_notes and prune]
 ---
 name: an-encrypted-writer-stores-readable-records
@@ -98,7 +98,7 @@ proves: an existing encrypted backup needs --recipient
 file: backup/src/cli/run.rs
 find: "is_recipient_omitted: arguments.recipient.is_empty(),"
 replace: "is_recipient_omitted: false,"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_omitted_flags.py, -k, forget_all]
 ---
 name: the-own-token-reads-with-write

@@ -3,7 +3,7 @@ proves: a member follows the memory limit of its cgroup
 file: node/src/lifecycle/memory_limit.rs
 find: "memory::update_limit(limit);"
 replace: "memory::update_limit(memory::limit());"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "resize::member_reports"]
 fails_with: 'reports a stale limit'
 ---
@@ -12,7 +12,7 @@ proves: a member's row cache does not outgrow a lowered memory limit
 file: node/state/src/storage/maintenance.rs
 find: "engine.row_cache.resize(MemoryBudget::current().row_cache);"
 replace: "engine.row_cache.resize(MemoryBudget::for_limit(2 << 30).row_cache);"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "resize::caches_stay"]
 fails_with: 'killed at its lowered limit'
 ---
@@ -28,5 +28,5 @@ proves: a chart can set restartedAt after kubectl kv restart
 file: cli/src/operations/ownership.rs
 find: 'spec.remove("f:maintenance")'
 replace: 'spec.get("f:maintenance")'
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/api/test_field_ownership.py, -k, earlier_failover]

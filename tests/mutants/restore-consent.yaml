@@ -4,7 +4,7 @@ proves: a completed restore changes nothing after its tenant and its shard are g
 file: backup/src/restore.rs
 find: "if !options.is_new"
 replace: "if options.is_new"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, outlives_its_tenant]
 ---
 name: a-partial-restore-counts-as-completed
@@ -12,7 +12,7 @@ proves: only a restore without failures is recorded as completed
 file: backup/src/restore.rs
 find: "if report.failures.is_empty()"
 replace: "if report.restored > 0"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, resumes_by_hand]
 ---
 name: a-move-forgets-a-restore
@@ -20,7 +20,7 @@ proves: a commit on a removed shard is found in the audit trail
 file: node/core/src/admin/transfers/history.rs
 find: "tenant.moves() > 0"
 replace: "tenant.moves() > 1"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, audit_trail]
 ---
 name: an-undated-restore-replaces-later-tenants
@@ -28,7 +28,7 @@ proves: a restore that only an audit trail remembers replaces no other tenant
 file: backup/src/restore/consent.rs
 find: "&& cluster.has_lost_commits()"
 replace: "&& false"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, spares_a_later_tenant]
 ---
 name: a-resumed-restore-replaces-a-later-one
@@ -36,7 +36,7 @@ proves: consent covers only the tenants of the first run
 file: backup/src/restore/consent.rs
 find: "ids.get(&shard) < Some(&storage_id)"
 replace: "!ids.contains_key(&shard)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, a_later_restore]
 ---
 name: a-recreated-restore-inherits-the-consent
@@ -44,7 +44,7 @@ proves: only the first KvRestore of a transfer may replace records
 file: backup/src/restore/claim.rs
 find: "first != job.id && !job.confirmed"
 replace: "first.is_empty()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, retry]
 ---
 name: a-returned-pod-overwrites
@@ -52,7 +52,7 @@ proves: only the first process of a Job may replace records
 file: backup/src/restore/claim.rs
 find: "first != process"
 replace: "first.is_empty()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, retry]
 ---
 name: a-late-pod-overwrites
@@ -60,7 +60,7 @@ proves: a pod that starts after its consent has expired replaces no records
 file: backup/src/restore/claim.rs
 find: "clock::now_ms() >= job.expires_ms"
 replace: "job.expires_ms == 0"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, retry]
 ---
 name: a-consent-never-expires
@@ -111,7 +111,7 @@ proves: kvbackup uses up the consent before it checks its flags
 file: backup/src/cli/restore.rs
 find: "let claim = Claim::new("
 replace: "recovery::parse_time(arguments.time.as_deref())?; let claim = Claim::new("
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, future_time]
 ---
 name: a-claim-needs-every-shard
@@ -119,7 +119,7 @@ proves: an outage of another shard does not prevent the claim
 file: backup/src/restore/notes.rs
 find: "self.members.shard(0).note(&request)"
 replace: "self.members.all_shards(super::cluster::DISCOVERY_TIMEOUT).await?[0].note(&request)"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, kill_while_a_shard_is_down]
 ---
 name: an-expired-job-stays-unused
@@ -127,7 +127,7 @@ proves: a pod that finds its consent expired also uses up its Job
 file: backup/src/restore/claim.rs
 find: "if job.expires_ms == 0 {"
 replace: "if has_expired(job) {"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, clock_of_one_node]
 ---
 name: a-rejected-pod-overwrites
@@ -135,7 +135,7 @@ proves: a pod that the operator has rejected replaces no records
 file: backup/src/restore/claim.rs
 find: "Some(false) => return Ok(Some(ENDED)),"
 replace: "Some(false) => return Ok(None),"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, waits_for_the_decision]
 ---
 name: a-pod-needs-no-approval
@@ -143,7 +143,7 @@ proves: a pod replaces no records while the operator is stopped
 file: backup/src/restore/claim.rs
 find: "let Some(pod_uid) = self.pod_uid else"
 replace: "let Some(pod_uid) = self.pod_uid.filter(|_| false) else"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, job_that_never_ran]
 ---
 name: the-operator-ignores-an-earlier-claim

@@ -3,7 +3,7 @@ proves: the next owner of a namespace's name gets no records
 file: operator/src/tenant.rs
 find: "Ok(true) => NameOwner::EarlierNamespace,"
 replace: "Ok(true) => NameOwner::Own,"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access/test_recreated_namespaces.py, -k, shop]
 ---
 name: recreated-namespace-destroys-retained-data
@@ -11,7 +11,7 @@ proves: the next owner of a namespace's name destroys no records
 file: operator/src/tenant/cleanup.rs
 find: "!Box::pin(is_of_earlier_namespace(&observed)).await?"
 replace: "Box::pin(is_of_earlier_namespace(&observed)).await.is_ok()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access/test_recreated_namespaces.py, -k, shop]
 ---
 name: consent-passes-to-a-later-tenant
@@ -19,7 +19,7 @@ proves: a consent names one Tenant object
 file: operator/src/tenant/observe/succession.rs
 find: "consent == tenant.metadata.uid.as_ref()"
 replace: "consent.is_some()"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access/test_recreated_namespaces.py, -k, shop]
 ---
 name: recreated-cluster-counts-as-restored
@@ -48,7 +48,7 @@ proves: a null prefix covers no stored rule
 file: operator/src/tenant/validate/grants.rs
 find: " && check_applied(spec, &applied).is_ok()"
 replace: ""
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, tests/access/test_operated.py, -k, prefix_that_kubectl_drops]
 fails_with: waiting for Invalid
 ---
@@ -71,5 +71,5 @@ proves: apply-max-ttl changes only the records that would outlive the maximum
 file: cli/src/records/apply_max_ttl.rs
 find: "|ttl| ttl > max_seconds"
 replace: "|ttl| ttl != max_seconds"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_max_ttl.py]

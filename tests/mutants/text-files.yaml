@@ -3,7 +3,7 @@ proves: UTF-16 without a byte order mark is rejected, and is never stored as tex
 file: lib/units/src/encoding.rs
 find: "character == '\\0' || (is_malformed"
 replace: "(is_malformed"
-prepare: [[make, programs]]
+prepare: [[make, build]]
 check: [dev/pytest, cli/tests/local/test_updates.py, -k, stack_or_a_queue]
 ---
 name: malformed-text-is-replaced

@@ -30,7 +30,7 @@ const ANNOTATION_APPLIED: &str = "kvfleet.dev/applied-hash";
 /// but would assign the fields to another manager, so that no later apply could remove them.
 ///
 /// Kubernetes does not document that an apply ignores the version of an absent object. The test
-/// `object_created_between_read_and_apply_is_not_taken_over` checks both outcomes, also in `make test-newest-kubernetes`.
+/// `object_created_between_read_and_apply_is_not_taken_over` checks both outcomes, also on the newest Kubernetes.
 const ABSENT_VERSION: &str = "1";
 
 /// Fields whose meaning changes with any addition: a selector with an extra label may select nothing. An apply replaces each atomically.

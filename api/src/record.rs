@@ -5,6 +5,8 @@ pub mod rules;
 
 use std::time::Duration;
 
+use crate::tenant::DefaultConsistency;
+
 macro_rules! string_enum {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $variant:ident = $text:literal,)* }) => {
         $(#[$doc])*
@@ -65,6 +67,22 @@ pub enum Consistency {
     Bounded(Duration),
     /// The read sees whatever the responding member has applied.
     Any,
+}
+
+impl From<DefaultConsistency> for Consistency {
+    fn from(level: DefaultConsistency) -> Self {
+        match level {
+            DefaultConsistency::Linearizable => Consistency::Linearizable,
+            DefaultConsistency::Leader => Consistency::Leader,
+        }
+    }
+}
+
+impl DefaultConsistency {
+    /// Returns the name on the wire.
+    pub fn as_str(self) -> &'static str {
+        Consistency::from(self).as_str()
+    }
 }
 
 impl Consistency {

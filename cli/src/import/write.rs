@@ -119,8 +119,9 @@ impl<'a> Writer<'a> {
         if self.upload_outcome.is_some() {
             return Ok(());
         }
-        let sent = self.upload_request(json)?.send(self.connection, self.retry_timeout).await;
-        let mut error = match sent {
+        // A part changes no record, whether or not it arrived.
+        let request = self.upload_request(Effect::Read, json)?;
+        let error = match request.send(self.connection, self.retry_timeout).await {
             Ok(IgnoredAny) => return Ok(()),
             Err(error) => error,
         };
@@ -128,21 +129,17 @@ impl<'a> Writer<'a> {
             self.upload_outcome = Some(Outcome::Rejected(problem.code, problem.detail.clone()));
             return Ok(());
         }
-        // A part changes no record, whether or not it arrived.
-        if error.kind == ErrorKind::OutcomeUnknown {
-            error.kind = ErrorKind::Unavailable;
-        }
         Err(error.context(format_args!("stopped at {position}")))
     }
 
-    fn upload_request(&self, line: String) -> Result<Request> {
+    fn upload_request(&self, effect: Effect, line: String) -> Result<Request> {
         // With `skip`, the response would not say why a record was skipped.
         let on_conflict = if self.on_conflict == OnConflict::Overwrite {
             "overwrite"
         } else {
             "fail"
         };
-        let request = Request::new(Effect::Repeatable, "import", line)?.with_parameter("upload", &self.upload_id);
+        let request = Request::new(effect, "import", line)?.with_parameter("upload", &self.upload_id);
         Ok(request.with_parameter("on_conflict", on_conflict))
     }
 
@@ -224,7 +221,7 @@ impl<'a> Writer<'a> {
     async fn send_alone(&self, record: &Encoded, timeout: Duration) -> Result<Outcome> {
         let request = match &self.upload_outcome {
             Some(outcome) if record.has_parts => return Ok(outcome.clone()),
-            None if record.has_parts => self.upload_request(record.json.clone())?,
+            None if record.has_parts => self.upload_request(Effect::Repeatable, record.json.clone())?,
             _ if self.on_conflict == OnConflict::Overwrite => Request::new(Effect::Repeatable, "import", record.json.clone())?,
             _ => {
                 let request = Request::new(Effect::Idempotent, "keys", record.json.clone())?;

@@ -247,7 +247,7 @@ def intercepting_batches(kv, group, intercept):
             return response.status_code, response.content
 
         def respond(self):
-            return intercept(self, self.forward) if self.path.endswith("/batch") else self.forward()
+            return intercept(self, self.forward) if self.path.endswith("/batch") or "upload=" in self.path else self.forward()
 
     with Server(Forwarding) as server:
         yield kv.with_env(KVFLEET_ENDPOINT=f"{server.url}/api/v1/tenants/acme")
@@ -255,7 +255,7 @@ def intercepting_batches(kv, group, intercept):
 
 @contextlib.contextmanager
 def losing_responses(kv, group, is_lost):
-    """Returns `kv` behind a proxy that drops the response to the nth batch if `is_lost(n)`."""
+    """Returns `kv` behind a proxy that drops the response to the nth batch or part if `is_lost(n)`."""
     batches = []
 
     def lose(_, forward):
@@ -272,6 +272,13 @@ def test_retry_after_a_lost_response_is_no_conflict(kv, group, policy):
     with losing_responses(kv, group, lambda number: number % 2 == 1) as proxied:
         assert counts(run_import(proxied, numbered(2500), "--on-conflict", policy, "-ojson")) == (2500, 0, 0)
     assert len(values(group)) == 2500
+
+
+def test_existing_collection_is_skipped_after_a_lost_response_to_a_part(kv, group):
+    collection = ndjson(in_parts("jobs", "list", ["a"], ["b"]))
+    run_import(kv, collection)
+    with losing_responses(kv, group, lambda number: number == 1) as proxied:
+        assert counts(run_import(proxied, collection, "--on-conflict=skip", "-ojson")) == (0, 1, 0)
 
 
 def test_record_that_expires_during_the_retries_does_not_fail_its_batch(kv, group):

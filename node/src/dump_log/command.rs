@@ -20,7 +20,6 @@ const TEXT_FIELDS: &[&str] = &[
     "key",
     "keys",
     "log_level",
-    "metadata",
     "name",
     "namespace",
     "next",
@@ -49,7 +48,7 @@ pub(super) struct ReadableCommand {
 }
 
 impl ReadableCommand {
-    /// Includes record values only with `show_values`, so that a log can be shared without exposing tenant data.
+    /// Includes the values and the metadata of records only with `show_values`, so that a log can be shared without exposing tenant data.
     pub(super) fn new(command: &Command, show_values: bool) -> ReadableCommand {
         let outline = match command {
             // A filter finds the writes of every release at the same path.
@@ -89,6 +88,7 @@ impl Serialize for Readable<'_> {
             Outline::Name(name) => serializer.serialize_str(&camel_case(name)),
 
             Outline::Text(text) if TEXT_FIELDS.contains(&self.field) => serializer.serialize_str(text),
+            Outline::Text(text) if self.field == "metadata" && self.show_values => serializer.serialize_str(text),
             Outline::Bits(id) if matches!(self.field, "id" | "session") => serializer.serialize_str(&format_id(*id)),
             Outline::Bits(drift) if self.field == "drift" => serializer.collect_str(&format_args!("{drift:032x}")),
             Outline::Text(_) | Outline::Bits(_) | Outline::Bytes(_) | Outline::Opaque => serializer.serialize_str(HIDDEN),
@@ -239,6 +239,16 @@ mod tests {
             json!(ReadableCommand { outline, show_values }),
             json!({"newBytesBytes": 6, "newTextBytes": 6, "newBits": HIDDEN, "newRows": [HIDDEN]})
         );
+    }
+
+    #[test]
+    fn metadata_is_printed_only_with_values() {
+        let shown = |show_values| {
+            let outline = Outline::Fields(vec![("metadata", Outline::List(vec![Outline::Text("private".to_owned())]))]);
+            json!(ReadableCommand { outline, show_values })
+        };
+        assert_eq!(shown(false), json!({"metadata": [HIDDEN]}));
+        assert_eq!(shown(true), json!({"metadata": ["private"]}));
     }
 
     #[test]

@@ -79,7 +79,9 @@ impl Policies {
             };
             if !limit.range.contains(&value) {
                 let [min, max] = limit.format_range();
-                let problem = format!("`{}` must be between {min} and {max}", limit.unit.format(value));
+                let written = self.own.get(path).cloned().unwrap_or_else(|| limit.unit.format(value));
+                let remedy = if built_in.is_none() { ", or leave it out for no limit" } else { "" };
+                let problem = format!("`{written}` must be between {min} and {max}{remedy}");
                 return Err(PolicyError::Invalid { path, problem });
             }
             (limit.set)(&mut limits, value);

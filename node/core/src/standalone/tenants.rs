@@ -334,6 +334,10 @@ mod tests {
             ("tenants: [{name: a, ttl: {default: 1}}]", "ttl.default: `1` is not a duration"),
             ("tenants: [{name: a, ttl: {max: 500ms}}]", "ttl.max: `500ms` must be between"),
             (
+                "tenants: [{name: a, ttl: {max: 0s}}]",
+                "`0s` must be between 1s and 87600h, or leave it out",
+            ),
+            (
                 "tenants: [{name: a, ttl: {default: 2h, max: 1h}}]",
                 "ttl.default: is longer than ttl.max",
             ),

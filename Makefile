@@ -55,7 +55,7 @@ endif
 demo: ## create a kind cluster, install kvfleet, kubectl kv and examples/quickstart.yaml, then write and read a key
 	@dev/preflight rust cluster disk=3
 	@KUBECONFIG="$(OWN_KUBECONFIG)" $(MAKE) $(DEMO_START)
-	@KUBECONFIG="$(OWN_KUBECONFIG)" $(MAKE) images load install cli
+	@KUBECONFIG="$(OWN_KUBECONFIG)" $(MAKE) -j1 images load install cli
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/demo
 demo-local: ## run three members without Kubernetes or root: write a key, kill the leader, read the key
 	@dev/preflight rust curl disk=3

@@ -3,6 +3,8 @@
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}
 tool_cache=${KIND_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/kvfleet-kind}
+# A test that calls make must not inherit the options of the make that runs it, such as --output-sync.
+unset MAKEFLAGS
 
 say() { printf '%s\n' "$*" >&2; }
 fail() {

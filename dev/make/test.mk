@@ -19,7 +19,7 @@ ALONE = $(filter-out 0,$(KVFLEET_ENFORCE_LIMITS))
 NEXTEST = dev/cargo nextest $(call if_quick,,--profile full --run-ignored all) $(if $(ALONE),--no-capture)
 # cargo_test BINARIES,THREADS: for the suites whose tests share a lock or a long preparation in one process.
 cargo_test = dev/cargo test --no-fail-fast $(addprefix --test ,$(1)) -- $(call if_quick,,--include-ignored) \
-	$(if $(ALONE),--nocapture --test-threads=1,--test-threads=$(2))
+	--test-threads=$(if $(ALONE),1,$(2)) $(if $(ALONE)$(filter 1,$(2)),--nocapture)
 # pytest MARKERS: see pytest.ini.
 pytest = dev/pytest $(call if_quick,-o faulthandler_timeout=1200) -m '$(1)$(call if_quick, and not slow)'
 PREVIOUS_KVNODE = dev/before "$$(awk 'END {print $$2}' tests/compat/releases)" debug kvbackup
@@ -35,12 +35,12 @@ test: ## run test-rust and test-python together; needs no root or cluster
 	@dev/in-memory $(TOGETHER) --assume-old=build test-rust test-python
 test-rust: build ## run the Rust tests that need only loopback (ARGS=filter)
 	$(NEXTEST) --tests $(ARGS)
-	$(if $(ARGS),,dev/cargo test --quiet --doc)
+	$(if $(ARGS),,dev/cargo test --quiet --doc | grep -Ev '^$$|^running 0 tests|ok. 0 passed')
 # The README lists what make test needs, so its tests must not install other programs.
 test-python: export KVFLEET_NO_TOOLS = 1
 test-python: build ## test the REST and Redis ports, backups, moves, the plugin, the Python client and each release's data (ARGS=path)
 	dev/cargo build --bin model-client
-	$(call pytest,not (interop or api or apps or lives or image)) $(if $(ALONE),,--numprocesses=5) $(ARGS)
+	$(call pytest,not (interop or api or apps or lives or image)) $(if $(ALONE),,--numprocesses=4) $(ARGS)
 test-clients: build ## test the Go client with the race detector, and the recipes and locks of all clients
 	@dev/preflight python go nginx
 	dev/cargo build --example lock
@@ -67,7 +67,7 @@ faults: build ## kill, freeze and partition real processes, and cut their power 
 	$(call cargo_test,faults,4) $(ARGS)
 upgrade: build ## test an upgrade from the previous release, and a rollback (needs root)
 	@dev/preflight faults
-	$(call cargo_test,upgrade,1) --nocapture $(ARGS)
+	$(call cargo_test,upgrade,1) $(ARGS)
 test-compat: build ## test beside members of 0.5.0 to 0.7.0 (RELEASES='0.1.0 0.7.0' or all: also upgrade those on kind)
 	dev/pytest tests/compat/members
 	$(if $(RELEASES),dev/cluster/upgrade $(RELEASES))
@@ -107,7 +107,7 @@ test-packaging: build images ## test the images, make push, the release scripts,
 TEST_IMAGES := probe s3
 test-cluster: export override KUBECONFIG = $(OWN_KUBECONFIG)
 test-cluster: ## create the kind cluster, and install freshly built images, with the tests' client and S3 server
-	@$(MAKE) cluster-up images load install
+	@$(MAKE) -j1 cluster-up images load install
 	@for image in $(TEST_IMAGES); do dev/images/build $$image; dev/cluster/load localhost/kvfleet-$$image:dev; done
 SMOKE_TESTS = keys::tenant_serves_put_get_and_delete failover::killed_primary_loses_no_writes rollouts::members_restart_on_request \
 	guides::a_wrong_delete_is_undone_while_another_tenant_is_served uninstalling_the_operator_leaves_data_alone
@@ -124,16 +124,22 @@ temporary_cluster = export CLUSTER=$(CLUSTER)-$(1) KUBECONFIG="$(KIND_CACHE)/$(C
 test-disasters: export override OPTIMIZE = yes
 test-disasters: ## lose a node of four under load, and then a whole cluster, on temporary kind clusters
 	@dev/preflight rust backup cluster disk=10
-	$(call temporary_cluster,nodes); WORKERS=3 make CLUSTER=$$CLUSTER e2e SUITES=nodes
-	$(call temporary_cluster,lost); dev/cluster/run $(call cargo_test,lost_cluster,1) --nocapture
+	status=0; \
+	($(call temporary_cluster,nodes); WORKERS=3 make CLUSTER=$$CLUSTER e2e SUITES=nodes) || status=1; \
+	($(call temporary_cluster,lost); dev/cluster/run $(call cargo_test,lost_cluster,1)) || status=1; \
+	exit $$status
 
 # The cluster is temporary, because even an idle one would slow the other suites, and a container keeps the fault tests' disks mounted.
 test-all: ## run the checks of CI with SIZE=full, and every other suite but test-mutations and test-disasters
 	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
-	make --keep-going SIZE=full verify test test-clients integration faults upgrade test-compat test-simulation test-lives fuzz test-interop test-apps
-	KVFLEET_KUBERNETES=newest make SIZE=full integration
-	KVFLEET_KUBERNETES=newest dev/pytest cli/tests/api
-	$(call temporary_cluster,all); make --keep-going SIZE=full OPTIMIZE=yes CLUSTER=$$CLUSTER test-packaging e2e
+	status=0; \
+	make -j1 --keep-going SIZE=full verify test test-clients integration faults upgrade test-compat test-simulation test-lives fuzz \
+	  test-interop test-apps || status=1; \
+	KVFLEET_KUBERNETES=newest make SIZE=full integration || status=1; \
+	KVFLEET_KUBERNETES=newest dev/pytest cli/tests/api || status=1; \
+	$(call temporary_cluster,all); \
+	make -j1 --keep-going SIZE=full OPTIMIZE=yes CLUSTER=$$CLUSTER test-packaging e2e || status=1; \
+	exit $$status
 
 # Each program is built alone, so that it has the features of its image. Only the benchmarks that need etcd, Redis or Kvrocks fetch them.
 bench: BENCH_ARGS = $(or $(ARGS),all)

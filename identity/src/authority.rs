@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn generated_keys_are_p256() {
         let authority = authority();
-        let leaf = authority.issue(&Role::Operator.identity("id"), &[], VALIDITY).unwrap();
+        let leaf = authority.issue(Role::Operator.identity("id"), &[], VALIDITY).unwrap();
         for pair in [authority.pair(), &leaf] {
             assert_eq!(KeyPair::from_pem(&pair.key).unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
         }

@@ -94,8 +94,14 @@ impl QuotaWarning {
             Pressure::Reached => (Reason::QUOTA_REACHED, "has reached"),
         };
 
+        let is_early = lowest.pressure(0) == Pressure::Reached && percent(&quota) < 99;
+        let cause = if is_early {
+            ", and a record of its average size does not fit"
+        } else {
+            ""
+        };
         let message = format!(
-            "tenant {} {state} {}: {} of {} ({}%). Find what fills it with `kubectl kv du {}`, or raise the quota",
+            "tenant {} {state} {}: {} of {} ({}%){cause}. Find what fills it with `kubectl kv du {}`, or raise the quota",
             tenant.name,
             quota.path,
             output::amount(quota.unit, quota.used),
@@ -159,5 +165,15 @@ mod tests {
 
         tenant.quota_pressure = Some("QuotaReached".to_owned());
         assert!(QuotaWarning::of(&tenant).unwrap().message.contains("has reached quota.storage"));
+
+        tenant.limits = Some(TenantLimits {
+            quota_storage: 1_000,
+            ..TenantLimits::default()
+        });
+        let message = QuotaWarning::of(&tenant).unwrap().message;
+        assert!(
+            message.contains("(81%), and a record of its average size does not fit."),
+            "{message}"
+        );
     }
 }

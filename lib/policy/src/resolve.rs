@@ -4,8 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use kvfleet_units::UnitError;
-
 use crate::{
     bounds,
     limits::{LIMITS, TenantLimits},
@@ -100,11 +98,16 @@ impl Policies {
 
     /// Resolves one field. `None` means no limit, which is above every ceiling.
     pub fn resolve_field(&self, path: &'static str, unit: Unit, built_in: Option<u64>) -> Result<Option<u64>, PolicyError> {
-        let invalid = |error: UnitError| PolicyError::Invalid {
-            path,
-            problem: error.to_string(),
+        let parse = |text: &String| {
+            unit.parse(text).map_err(|error| {
+                let problem = match unit {
+                    Unit::Count => format!("`{text}` is not a count: write a whole number, such as 100"),
+                    Unit::Bytes | Unit::Milliseconds => error.to_string(),
+                };
+                PolicyError::Invalid { path, problem }
+            })
         };
-        let read = |policy: &Policy| policy.get(path).map(|text| unit.parse(text)).transpose().map_err(invalid);
+        let read = |policy: &Policy| policy.get(path).map(parse).transpose();
         let own = read(&self.own)?;
         let default = read(&self.defaults)?;
         let ceiling = read(&self.ceilings)?;

@@ -332,6 +332,7 @@ mod tests {
             ),
             ("tenants: [{name: a, limits: {maxKeyLength: 0}}]", "limits.maxKeyLength"),
             ("tenants: [{name: a, ttl: {default: 1}}]", "ttl.default: `1` is not a duration"),
+            ("tenants: [{name: a, quota: {keys: -1}}]", "quota.keys: `-1` is not a count"),
             ("tenants: [{name: a, ttl: {max: 500ms}}]", "ttl.max: `500ms` must be between"),
             (
                 "tenants: [{name: a, ttl: {max: 0s}}]",

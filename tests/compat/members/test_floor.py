@@ -63,7 +63,7 @@ def test_member_beside_0_6_0_is_refused_and_either_way_keeps_the_data(tmp_path, 
                 for member in sorted(group.members, key=lambda member: member is not new):
                     restart(group, member, program)
                     group.wait_until_serving()
-                wait_for("the floor", lambda: all(level(group, member) == FLOOR for member in group.members))
+                wait_for("the floor", lambda: all((level(group, member) or 0) >= FLOOR for member in group.members))
         assert_values(group, "before", "during")
 
 

@@ -67,7 +67,7 @@ def test_two_members_serve_until_the_former_leader_returns(group, recorded):
     (absent,) = (member for member in group.members if member.name == recorded["leader"])
     start(group, [member for member in group.members if member is not absent])
     assert_whole_and_writable(group, recorded)
-    group.wait_for_level(FLOOR)
+    group.running_members()[0].wait_for("the floor", lambda: all((level or 0) >= FLOOR for level in group.levels()))
     for member in group.running_members():
         member.wait_for("readiness", lambda member=member: group.serves(member))
 

@@ -141,6 +141,13 @@ impl TestMember {
 
     /// Creates or updates a tenant. `generation` is also its credential generation.
     pub(crate) async fn tenant(&self, name: &str, generation: u64, limits: TenantLimits) -> TenantStatus {
+        // A member is ready at the floor, and reaches a higher level later.
+        let needed = limits.level();
+        eventually("the shard has the level of the limits", || {
+            self.app.latest_view().level().0 >= needed
+        })
+        .await;
+
         let config = TenantConfig {
             owner: format!("tests/{name}"),
             generation,

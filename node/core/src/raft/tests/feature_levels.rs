@@ -13,12 +13,16 @@ use crate::{
     state::{Command, Level, LevelSupport, Proposal, Response},
 };
 
-const OLD: Level = Level::NEWEST;
+/// A hold keeps a group at the floor, so the old binary must support no more than that.
+const OLD: Level = Level::FLOOR;
 const NEW: Level = Level(OLD.0 + 1);
 const OLD_BINARY: LevelSupport = LevelSupport { highest: OLD, hold: false };
 const NEW_BINARY: LevelSupport = LevelSupport { highest: NEW, hold: false };
 const HOLDING: LevelSupport = LevelSupport { highest: NEW, hold: true };
-const LEVEL_ERROR: &str = "this data is of feature level 11, this program knows up to 10: run kvnode of a version that knows level 11";
+
+fn expected_level_error() -> String {
+    format!("this data is of feature level {NEW}, this program knows up to {OLD}: run kvnode of a version that knows level {NEW}")
+}
 
 fn level(group: &Group) -> Level {
     group.parts.core.views.latest().level()
@@ -143,7 +147,7 @@ async fn member_below_the_floor_is_not_ready_and_proposes_nothing() {
 async fn level_rises_when_all_members_support_it() {
     let mut cluster = TestCluster::stable_with([NEW_BINARY, NEW_BINARY, OLD_BINARY]).await;
     leader_other_than(&cluster, 2).await;
-    wait_until_held(&cluster, "m3 supports up to level 10").await;
+    wait_until_held(&cluster, &format!("m3 supports up to level {OLD}")).await;
     wait_for_level(&cluster, OLD).await;
     restart(&mut cluster, 2, NEW_BINARY).await;
     wait_for_level(&cluster, NEW).await;
@@ -172,7 +176,7 @@ async fn rolled_back_member_is_queried_again() {
     leader_other_than(&cluster, 2).await;
     restart(&mut cluster, 1, NEW_BINARY).await;
     leader_other_than(&cluster, 2).await;
-    wait_until_held(&cluster, "m3 supports up to level 10").await;
+    wait_until_held(&cluster, &format!("m3 supports up to level {OLD}")).await;
     wait_for_level(&cluster, OLD).await;
     cluster.put(2, "k", "v").await;
 }
@@ -186,8 +190,11 @@ async fn learner_that_lacks_the_level_is_refused() {
         .group(0)
         .change_members(MemberChange::AddLearner(cluster.learner(idx)), deadline())
         .await;
-    let message = "supports levels 10 to 10: start it with a kvnode that supports level 11";
-    assert_refused(result, Refusal::LevelUnknown, &[message]);
+    let message = format!(
+        "supports levels {} to {OLD}: start it with a kvnode that supports level {NEW}",
+        Level::FLOOR
+    );
+    assert_refused(result, Refusal::LevelUnknown, &[message.as_str()]);
     assert_eq!(cluster.group(0).status().members.len(), 1);
     cluster.stop(idx).await;
     cluster.members[idx].levels = NEW_BINARY;
@@ -204,15 +211,15 @@ async fn member_stops_when_group_exceeds_its_level() {
     cluster.group(2).wait_revision(revision, deadline()).await.unwrap();
     force_raise_to(&cluster, leader, NEW).await;
     let reason = tokio::time::timeout(TIMEOUT, cluster.group(2).failed()).await.unwrap();
-    assert_eq!(level_error(&cluster, 2).as_deref(), Some(LEVEL_ERROR), "{reason}");
+    assert_eq!(level_error(&cluster, 2), Some(expected_level_error()), "{reason}");
     assert_eq!(level(cluster.group(2)), OLD);
     cluster.put(leader, "meanwhile", "v").await;
     cluster.stop(2).await;
     match cluster.try_start(2).await {
-        Err(error) => assert_eq!(error.to_string(), LEVEL_ERROR),
+        Err(error) => assert_eq!(error.to_string(), expected_level_error()),
         Ok(()) => {
             tokio::time::timeout(TIMEOUT, cluster.group(2).failed()).await.unwrap();
-            assert_eq!(level_error(&cluster, 2).as_deref(), Some(LEVEL_ERROR));
+            assert_eq!(level_error(&cluster, 2), Some(expected_level_error()));
             cluster.stop(2).await;
         }
     }
@@ -234,7 +241,7 @@ async fn member_rejects_snapshot_of_unsupported_level() {
     purge(cluster.group(leader)).await;
     cluster.start(2).await;
     let reason = tokio::time::timeout(TIMEOUT, cluster.group(2).failed()).await.unwrap();
-    assert_eq!(reason, LEVEL_ERROR);
+    assert_eq!(reason, expected_level_error());
     assert_eq!((level(cluster.group(2)), cluster.group(2).snapshot_counters().received), (OLD, 0));
     restart(&mut cluster, 2, NEW_BINARY).await;
     wait_for_level(&cluster, NEW).await;

@@ -40,7 +40,7 @@ test-rust: build ## run the Rust tests that need only loopback (ARGS=filter)
 test-python: export KVFLEET_NO_TOOLS = 1
 test-python: build ## test the REST and Redis ports, backups, moves, the plugin, the Python client and each release's data (ARGS=path)
 	dev/cargo build --bin model-client
-	$(call pytest,not (interop or api or apps or lives or image)) $(if $(ALONE),,--numprocesses=4) $(ARGS)
+	$(call pytest,not (interop or api or apps or lives or image)) $(if $(ALONE),,--numprocesses=5) $(ARGS)
 test-clients: build ## test the Go client with the race detector, and the recipes and locks of all clients
 	@dev/preflight python go nginx
 	dev/cargo build --example lock
@@ -130,7 +130,7 @@ test-disasters: ## lose a node of four under load, and then a whole cluster, on 
 	exit $$status
 
 # The cluster is temporary, because even an idle one would slow the other suites, and a container keeps the fault tests' disks mounted.
-test-all: ## run the checks of CI with SIZE=full, and every other suite but test-mutations and test-disasters
+test-all: ## run the checks of CI with SIZE=full, and the other suites that CONTRIBUTING.md lists for it
 	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
 	status=0; \
 	make -j1 --keep-going SIZE=full verify test test-clients integration faults upgrade test-compat test-simulation test-lives fuzz \

@@ -40,7 +40,7 @@ test-rust: build ## run the Rust tests that need only loopback (ARGS=filter)
 test-python: export KVFLEET_NO_TOOLS = 1
 test-python: build ## test the REST and Redis ports, backups, moves, the plugin, the Python client and each release's data (ARGS=path)
 	dev/cargo build --bin model-client
-	$(call pytest,not (interop or api or apps or lives or image)) $(if $(ALONE),,--numprocesses=5) $(ARGS)
+	$(call pytest,not (interop or api or apps or lives or image)) $(if $(ALONE),,--numprocesses=4) $(ARGS)
 test-clients: build ## test the Go client with the race detector, and the recipes and locks of all clients
 	@dev/preflight python go nginx
 	dev/cargo build --example lock

@@ -108,6 +108,8 @@ impl Output {
         let style = ProgressStyle::with_template(&template).unwrap_or_else(|_| ProgressStyle::default_bar());
         let bar = total.map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style);
         if !bar.is_hidden() {
+            // From here on only the ticker's thread draws, and a busy machine may start it late.
+            bar.tick();
             bar.enable_steady_tick(Duration::from_millis(120));
         }
         bar

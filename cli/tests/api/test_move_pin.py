@@ -165,14 +165,14 @@ def test_status_and_shards_show_moves_and_surplus_shards(kv_as, prod):
     assert "no shard 3" in viewer("shards", "--shard=3", code=3).stderr
 
 
-def test_queued_move_and_the_bound_of_a_small_size_are_shown(kv_as, prod):
+def test_queued_move_of_an_empty_tenant_is_shown(kv_as, prod):
     prod.api.apply(prod.namespace, tenant("acme", on=1, storage="0"))
     pin(prod, acme=0)
     prod.report(moves=[entry("Finishing")])
     viewer = kv_as(VIEW)
     assert "acme 1 0 Pending 8.00 MiB waiting for the tenant's earlier move to finish acme 0 1 Finishing" in words(viewer("status"))
     shards = words(viewer("shards", "--interval=200ms"))
-    for part in ["0 0 0 B 0", "1 1 <10.2", f"acme {prod.namespace} <10.2", "to shard 0: Pending"]:
+    for part in ["0 0 0 B 0", "1 1 0 B", f"acme {prod.namespace} 0 B", "to shard 0: Pending"]:
         assert part in shards
 
 

@@ -100,9 +100,12 @@ def test_child_requests_the_rest_of_an_export_itself(other, proxy, proxied):
 
 def test_child_neither_holds_nor_releases_the_lock_of_its_parent(other, proxied):
     def leave_block(lock):
-        with pytest.raises(LockLost) as raised:
+        message = None
+        try:
             lock.__exit__(None, None, None)
-        return lock.held, lock.lost.is_set(), str(raised.value)
+        except LockLost as error:
+            message = str(error)
+        return lock.held, lock.lost.is_set(), message
 
     with proxied.lock("leader", ttl=LONG) as lock:
         assert in_child(leave_block, lock) == (False, True, "lost the lock 'leader': it belongs to the parent process")

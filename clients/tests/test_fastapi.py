@@ -6,7 +6,8 @@ import time
 
 import httpx
 import pytest
-from harness.programs import TIMEOUT, background, free_ports, tool, wait_for
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, background, tool, wait_for
 
 pytestmark = pytest.mark.interop
 

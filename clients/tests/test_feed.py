@@ -6,7 +6,7 @@ In: a member that is stopped and started again on its data while one client writ
 import threading
 
 from harness import member as members
-from harness.programs import free_ports
+from harness.ports import free_ports
 
 WRITES = 40
 

@@ -1,42 +1,33 @@
 """The harness gives a test no port that another one uses."""
 
-import contextlib
-import errno
-import os
 import socket
+import subprocess
+import sys
+from pathlib import Path
 
-import pytest
-from harness.programs import free_ports
+from harness.ports import BLOCK_PORTS, MAX_BLOCKS, free_ports, reserve_port
 
-# The kernel chooses among about 7,000 ports, so two independent sets of this size almost always overlap.
 COUNT = 250
 
 
 def test_port_in_use_on_another_loopback_address_is_not_free():
-    with contextlib.ExitStack() as stack:
-        held = [stack.enter_context(socket.socket()) for _ in range(COUNT)]
-        for one in held:
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            one.bind(("127.2.0.1", 0))
-        assert not {one.getsockname()[1] for one in held} & set(free_ports(COUNT))
+    # The next port must be in the same block.
+    while (used := reserve_port() + 1) % BLOCK_PORTS == 0:
+        pass
+    with socket.socket() as held:
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        held.bind(("127.2.0.1", used))
+        assert used not in free_ports(COUNT)
 
 
 def test_port_stays_reserved_before_its_server_starts():
-    assert len({*free_ports(COUNT), *free_ports(COUNT)}) == 2 * COUNT
+    own = [*free_ports(COUNT), *free_ports(COUNT)]
+    script = f"from harness.ports import free_ports; print(*free_ports({COUNT}))"
+    others = map(int, subprocess.check_output([sys.executable, "-c", script]).split())
+    assert len({*own, *others}) == 3 * COUNT
 
 
-@pytest.mark.parametrize("cause", [errno.ECONNREFUSED, errno.EHOSTUNREACH, errno.ETIMEDOUT])
-def test_port_that_a_firewall_rule_diverts_is_not_free(monkeypatch, cause):
-    """A real rule needs root, so the first connection fails as it does when the rule's target is gone."""
-    connect = socket.create_connection
-    diverted = []
-
-    def divert_first(address, **options):
-        if not diverted:
-            diverted.append(address[1])
-            raise OSError(cause, os.strerror(cause))
-        return connect(address, **options)
-
-    monkeypatch.setattr(socket, "create_connection", divert_first)
-    [port] = free_ports(1)
-    assert port != diverted[0]
+def test_no_port_is_ephemeral():
+    """The kernel could give such a port to another process, and the firewall rule of a killed container could divert it."""
+    lowest = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
+    assert max(free_ports(2 * MAX_BLOCKS * BLOCK_PORTS)) < lowest

@@ -9,7 +9,8 @@ import time
 from pathlib import Path
 
 import httpx
-from harness.programs import TIMEOUT, free_ports, tool
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, tool
 
 
 class Certificate:

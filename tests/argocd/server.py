@@ -10,7 +10,8 @@ import time
 
 import yaml
 from harness.kubernetes import core
-from harness.programs import CACHE, ROOT, background, free_ports, tool, wait_for
+from harness.ports import free_ports
+from harness.programs import CACHE, ROOT, background, tool, wait_for
 from harness.redis_server import redis_server
 
 GROUP = "argoproj.io"

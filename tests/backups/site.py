@@ -7,7 +7,8 @@ import subprocess
 
 import httpx
 from harness.group import Group
-from harness.programs import background, built, free_ports
+from harness.ports import free_ports
+from harness.programs import background, built
 
 REFUSED = 3
 #: Generated for these tests.

@@ -9,7 +9,8 @@ from collections import Counter
 
 import pytest
 from backups.bucket import CUT, DROP, error
-from harness.programs import free_ports, wait_for
+from harness.ports import free_ports
+from harness.programs import wait_for
 from harness.sizes import IS_FULL
 
 DENIED, SLOW_DOWN = error(403, "AccessDenied"), error(503, "SlowDown")

@@ -10,7 +10,8 @@ from urllib.parse import parse_qs, quote
 import httpx
 import pytest
 from backups.bucket import CREDENTIALS, Bucket, error
-from harness.programs import background, free_ports, tool, wait_for
+from harness.ports import free_ports
+from harness.programs import background, tool, wait_for
 from harness.servers import server_tls
 
 pytestmark = pytest.mark.interop

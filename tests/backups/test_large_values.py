@@ -5,7 +5,7 @@ import random
 import pytest
 from backups.site import Site
 from harness.command import Command
-from harness.programs import free_ports
+from harness.ports import free_ports
 from harness.redis_group import Tenant
 from harness.redis_wire import Wire
 

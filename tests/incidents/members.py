@@ -8,7 +8,8 @@ import sys
 from pathlib import Path
 
 from harness.group import Group
-from harness.programs import background, free_ports, wait_for
+from harness.ports import free_ports
+from harness.programs import background, wait_for
 from harness.redis_group import base64url, sign
 from harness.shards import LIMITS, checked
 

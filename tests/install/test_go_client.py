@@ -6,7 +6,8 @@ import subprocess
 from pathlib import Path
 
 from harness.member import Member
-from harness.programs import ROOT, free_ports, output
+from harness.ports import free_ports
+from harness.programs import ROOT, output
 
 MODULE = "kvfleet.invalid/kvfleet.git/clients/go"
 

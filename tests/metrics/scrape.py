@@ -11,7 +11,8 @@ from pathlib import Path
 import httpx
 import yaml
 from harness.group import Group
-from harness.programs import TIMEOUT, background, built, reserve_port, wait_for
+from harness.ports import reserve_port
+from harness.programs import TIMEOUT, background, built, wait_for
 
 OBJECTS = yaml.safe_load(Path(__file__).with_name("objects.yaml").read_text())
 

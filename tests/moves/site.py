@@ -6,7 +6,8 @@ import subprocess
 from datetime import UTC, datetime
 
 import httpx
-from harness.programs import TIMEOUT, background, built, free_ports, wait_for
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, background, built, wait_for
 from moves.stepping import record_lines, stored
 
 

@@ -10,7 +10,8 @@ import signal
 
 import httpx
 import pytest
-from harness.programs import TIMEOUT, free_ports, repeatedly, wait_for
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, repeatedly, wait_for
 from harness.shards import Shard, checked
 from moves.stepping import STEPS, stopped_after, stored
 from moves.volumes import rolled_back

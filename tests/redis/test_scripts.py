@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 import redis
-from harness.programs import TIMEOUT, background, built, free_ports, tool, wait_for
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, background, built, tool, wait_for
 from harness.redis_group import RedisGroup
 
 #: One script per line, run in this order. " ~ " stands for a line break.

@@ -11,7 +11,8 @@ import termios
 
 import httpx
 import pytest
-from harness.programs import TIMEOUT, background, free_ports, repeatedly, tool, wait_for
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, background, repeatedly, tool, wait_for
 from harness.redis_wire import Wire
 
 pytestmark = pytest.mark.interop

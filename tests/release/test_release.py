@@ -8,7 +8,8 @@ import subprocess
 import httpx
 import pytest
 import yaml
-from harness.programs import ROOT, background, output, reserve_port, tool, wait_for
+from harness.ports import reserve_port
+from harness.programs import ROOT, background, output, tool, wait_for
 
 VERSION = output("dev/release/version")
 SOURCE = f"https://git.example.com/team/kvfleet/blob/v{VERSION}"

@@ -8,7 +8,7 @@ import httpx
 import yaml
 
 from harness import member as members
-from harness.programs import free_ports
+from harness.ports import free_ports
 
 #: Where a container has its volume and its ports.
 INSIDE = "/var/lib/kvnode"

@@ -22,7 +22,7 @@ import httpx
 import pytest
 
 from harness import member as members
-from harness.programs import free_ports
+from harness.ports import free_ports
 
 MIB = 1 << 20
 #: Connections that say nothing: more than the data port has room for.

@@ -10,7 +10,7 @@ import shlex
 import pytest
 
 from harness import member as members
-from harness.programs import free_ports
+from harness.ports import free_ports
 
 IMAGE = os.environ.get("KVNODE_IMAGE")
 

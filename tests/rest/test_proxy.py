@@ -13,7 +13,8 @@ import pytest
 import test_conformance
 from harness import member as members
 from harness.member import Member
-from harness.programs import ROOT, background, free_ports, tool, wait_for
+from harness.ports import free_ports
+from harness.programs import ROOT, background, tool, wait_for
 from kvfleet import Operation, Refused, Unexpected
 from rest import test_guide
 

@@ -15,7 +15,8 @@ from harness.cli.kubeconfigs import CASES, PLUGIN, SECRET, Case, config, credent
 from harness.cli.operated import OperatedCluster
 from harness.cli.statuses import reachable_tenant
 from harness.cli.streams import finish
-from harness.programs import CACHE, TIMEOUT, free_ports
+from harness.ports import free_ports
+from harness.programs import CACHE, TIMEOUT
 from harness.servers import Handler, Proxy, Server, issue, server_tls
 
 

@@ -6,7 +6,8 @@ import time
 
 import pytest
 from harness.cli.streams import Relay
-from harness.programs import TIMEOUT, built, free_ports
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, built
 from harness.servers import Handler, Server
 
 ENCODINGS = ["utf-8", "utf-8-sig", "utf-16"]

@@ -5,7 +5,8 @@ import subprocess
 import httpx
 import pytest
 from harness.cli.imports import counts, run_import, stored, values
-from harness.programs import TIMEOUT, free_ports, tool
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, tool
 
 RECORDS = {"app/": "", "app/binary": b"\xff\x00", "app/empty": "", "app/name": "Zürich"}
 FLAGS = str(2**64 - 1)

@@ -4,7 +4,8 @@ import subprocess
 
 import pytest
 from harness.cli.imports import counts, run_import, ttl, values
-from harness.programs import TIMEOUT, free_ports, tool
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, tool
 
 RECORDS = {"/a/empty": "", "/a/text": "Zürich\n", "/b/binary": b"\xff\x00\x01"}
 DUMP = ("get", "", "--prefix", "-w", "json")

@@ -5,7 +5,8 @@ import socket
 import pytest
 from harness.cli.imports import counts, stored, ttl, values
 from harness.group import Group
-from harness.programs import TIMEOUT, free_ports, repeatedly
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, repeatedly
 from harness.servers import issue
 from redis import Redis as Client
 

@@ -8,7 +8,8 @@ import subprocess
 from datetime import datetime
 
 import httpx
-from harness.programs import TIMEOUT, free_ports, wait_for
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, wait_for
 
 
 def unix_ms(text):

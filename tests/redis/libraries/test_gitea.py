@@ -10,7 +10,8 @@ from pathlib import Path
 
 import httpx
 import pytest
-from harness.programs import TIMEOUT, background, reserve_port, tool, wait_for
+from harness.ports import reserve_port
+from harness.programs import TIMEOUT, background, tool, wait_for
 
 USER, PASSWORD = "ann", "a-long-password"
 SETTINGS = """

@@ -9,7 +9,8 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import httpx
-from harness.programs import TIMEOUT, background, reserve_port, wait_for
+from harness.ports import reserve_port
+from harness.programs import TIMEOUT, background, wait_for
 from harness.redis_group import RedisGroup
 from harness.redis_server import redis_server
 

@@ -6,7 +6,8 @@ import hashlib
 
 import httpx
 from harness.group import as_flags
-from harness.programs import TIMEOUT, background, reserve_port, tool, wait_for
+from harness.ports import reserve_port
+from harness.programs import TIMEOUT, background, tool, wait_for
 
 WEEK = 7 * 24 * 3600
 

@@ -6,7 +6,8 @@ import time
 
 import pytest
 from harness import servers
-from harness.programs import ROOT, free_ports, repeatedly, wait_for
+from harness.ports import free_ports
+from harness.programs import ROOT, repeatedly, wait_for
 from harness.redis_group import RedisGroup, issue
 from harness.redis_migration import Migration, all_keys, assert_equal, connect, send
 from harness.redis_server import redis_server

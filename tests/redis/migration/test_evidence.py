@@ -8,7 +8,8 @@ import time
 
 import pytest
 from harness import servers
-from harness.programs import background, free_ports, repeatedly, tool, wait_for
+from harness.ports import free_ports
+from harness.programs import background, repeatedly, tool, wait_for
 from harness.redis_migration import Migration, assert_equal, connect, contents, send
 from harness.redis_server import redis_server
 

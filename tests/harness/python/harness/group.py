@@ -9,7 +9,8 @@ import subprocess
 import httpx
 import yaml
 
-from harness.programs import TIMEOUT, built, free_ports, output, wait_for
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, built, output, wait_for
 
 #: The flag for a group whose leader is never killed, so that an overloaded machine causes no election.
 STABLE_LEADER = "--election-timeout=5s"

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import socket
 import subprocess
 import threading
 import time
@@ -61,30 +60,6 @@ def repeatedly(action, interval=0):
         finally:
             stop.set()
             task.result()
-
-
-def free_ports(count):
-    """Returns ports that are free on every address, because the members of a shard listen on their own."""
-    return [reserve_port() for _ in range(count)]
-
-
-def reserve_port(attempts=5):
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        probe.bind(("", 0))
-        address = ("127.0.0.1", probe.getsockname()[1])
-        # This leaves the port in TIME_WAIT. For a minute the kernel gives it to no other test, but a server can bind it.
-        try:
-            with socket.create_server(address) as server, socket.create_connection(address, timeout=5):
-                server.settimeout(5)
-                server.accept()[0].close()
-        except OSError:
-            # A firewall rule can divert a free port, such as that of a killed container's published port. The error depends on what
-            # remains of the rule's target. The probe keeps this port out of the next choice.
-            if attempts == 1:
-                raise
-            return reserve_port(attempts - 1)
-        return address[1]
 
 
 def wait_for(description, condition, timeout=TIMEOUT, retry_on=()):

@@ -4,7 +4,8 @@ import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.programs import background, free_ports, tool, wait_for
+from harness.ports import free_ports
+from harness.programs import background, tool, wait_for
 from harness.redis_group import Tenant
 
 

@@ -14,7 +14,8 @@ import httpx
 
 from harness import preload, redis_group
 from harness.group import Group, Kvnode
-from harness.programs import TIMEOUT, background, built, free_ports, output, wait_for
+from harness.ports import free_ports
+from harness.programs import TIMEOUT, background, built, output, wait_for
 from harness.redis_group import base64url
 
 LIMITS = {

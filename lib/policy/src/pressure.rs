@@ -15,7 +15,7 @@ pub struct Used {
     pub keys: u64,
 }
 
-/// How full a quota is.
+/// The level of pressure on a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pressure {
     /// There is enough free space.

@@ -39,7 +39,7 @@ pub enum Effect {
     Idempotent,
 }
 
-/// What the error of one attempt shows.
+/// The classification of one failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// Whether the same request may succeed later.
@@ -82,7 +82,7 @@ pub fn retry_after(response: &Response) -> Duration {
     Duration::from_secs(seconds.unwrap_or(0))
 }
 
-/// What follows a failed attempt.
+/// The next step after a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// Send the request again after this delay.

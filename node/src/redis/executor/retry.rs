@@ -26,7 +26,7 @@ pub(crate) enum Ended {
     Crowded(usize),
 }
 
-/// What the next round needs before it runs. Each variant includes those before it.
+/// The precondition of the next round. Each variant includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Start {
     #[default]

@@ -166,7 +166,7 @@ fn parameters(common_name: &str, validity: Option<Duration>) -> CertificateParam
     parameters
 }
 
-/// Generates a P-256 key. rcgen's default is P-384, for which ring has no assembly, and which makes each handshake much slower.
+/// Generates a P-256 key. rcgen's default is P-384, which ring computes with slower generic code in each handshake.
 fn generate_key() -> Result<KeyPair, IssueError> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(IssueError::Sign)
 }

@@ -7,7 +7,7 @@ use rustls::{NamedGroup, crypto::CryptoProvider};
 #[allow(deprecated, reason = "tokens and digests use ring, so aws-lc would be a second C library")]
 pub fn crypto_provider() -> CryptoProvider {
     let mut provider = rustls::crypto::ring::default_provider();
-    // A client offers a key for its first group. The default is P-384, which costs both sides milliseconds per handshake.
+    // A client offers a key for its first group. The default is P-384, which ring computes with slower generic code.
     provider.kx_groups.sort_by_key(|group| group.name() != NamedGroup::X25519);
     provider
 }

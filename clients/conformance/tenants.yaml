@@ -11,6 +11,8 @@ tenants:
   access: Suspended
 - name: slow
   rateLimit: {requestsPerSecond: 1, burst: 1}
+- name: busy
+  rateLimit: {requestsPerSecond: 20, burst: 20}
 - name: cache
   quota: {keys: 2}
   eviction: LeastRecentlyUsed

@@ -131,6 +131,8 @@ impl Error {
             // A proxy's 404 does not show that a key is absent.
             data::Error::Unexpected { status: 404, .. } => (ErrorKind::Other, chain(error)),
             data::Error::Unexpected { status, .. } => (ErrorKind::of_status(*status), chain(error)),
+            data::Error::Read(read) => return Error::of_request(&read.0, retry_after),
+            data::Error::TimedOut => (ErrorKind::Unavailable, "the request timed out".to_owned()),
             data::Error::BrokenOff => (ErrorKind::Unavailable, chain(error)),
             data::Error::Transport(error) => describe_transport(error),
         };

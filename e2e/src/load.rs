@@ -115,6 +115,8 @@ pub async fn run(
     until: impl Future<Output = ()>,
     on_start: impl FnOnce(),
 ) -> Result<LoadReport> {
+    // A retry would hide the failures and the gaps that the report shows.
+    let connect = || anyhow::Ok(connect()?.without_retries().with_attempt_timeout(TIMEOUT));
     let recorder = Recorder::default();
     let start = UNIX_EPOCH.elapsed()?;
     let plan = Workload {

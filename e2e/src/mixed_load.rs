@@ -51,7 +51,7 @@ impl MixedLoad<'_> {
     /// # Errors
     /// Fails after a round with a wrong read, or if the clients of a protocol make no progress.
     pub async fn run(&self, seed: u64, until: impl Future<Output = ()> + Send + 'static, on_start: impl Fn()) -> Result<LoadReport> {
-        let client = Client::new(self.endpoint, self.token)?.with_retries(TIMEOUT);
+        let client = Client::new(self.endpoint, self.token)?.without_sequences().with_retries(TIMEOUT);
         let until = tokio::spawn(until);
         let mut rng = SeededRng::new(seed);
         let mut ledger = Ledger::new();
@@ -83,7 +83,13 @@ impl MixedLoad<'_> {
             clients: 2,
             ..Workload::mixed(&prefix)
         };
-        let connect = |_| anyhow::Ok(Client::new(self.endpoint, self.token)?.with_retries(REQUEST_TIMEOUT));
+        let connect = |_| {
+            anyhow::Ok(
+                Client::new(self.endpoint, self.token)?
+                    .without_sequences()
+                    .with_retries(REQUEST_TIMEOUT),
+            )
+        };
         let mut load = Load::start_with(connect, &workload, rng, &recorder)?.with_delay_ms(DELAY_MS);
         let redis = RedisClients::join_at(&mut load, &[self.redis], self.token, rng)?;
         tokio::time::sleep(ROUND).await;

@@ -18,7 +18,7 @@ use serde_json::json;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let variable = |name: &str| env::var(name).map_err(|_| format!("{name} is not set: see the top of clients/rust/examples/tour.rs"));
     let client = Client::new(&variable("KVFLEET_ENDPOINT")?, &variable("KVFLEET_TOKEN")?)?;
-    Ok(tour(&client.with_retries(Duration::from_secs(10))).await?)
+    Ok(tour(&client).await?)
 }
 
 /// Runs the tour. All its keys start with `tour/`.

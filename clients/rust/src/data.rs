@@ -3,11 +3,11 @@
 //! Create a [`Client`] with [`Client::from_secret`], or with [`Client::builder`] for another CA or source of tokens. Methods return typed
 //! responses, or the server's problem document if it rejects the request.
 //!
-//! Every member accepts every request and finds the leader itself, so a client needs only one address. Requests are retried only with
-//! [`Client::with_retries`], and only if a retry cannot apply anything twice. Otherwise [`Error::is_retryable`] reports whether a retry may
-//! help, and [`Error::outcome`] whether a write took effect.
+//! Every member accepts every request and finds the leader itself, so one address is enough. A request is [retried](Client::with_retries)
+//! for 30 s, and no retry applies a write twice. If it still fails, [`Error::outcome`] reports whether a write took effect.
 
 mod accounts;
+mod attempt;
 mod backoff;
 mod batch;
 mod bearer;
@@ -16,10 +16,12 @@ mod changes;
 mod client;
 mod counters;
 mod error;
+mod events;
 mod export_lines;
 mod headers;
 mod lists;
 mod lock;
+mod mirror;
 mod operation;
 mod options;
 mod origin;
@@ -28,8 +30,11 @@ mod parts;
 mod ranges;
 mod records;
 mod retry;
+mod route;
 mod scan;
+mod send;
 mod session;
+mod slots;
 mod tenant_info;
 #[cfg(test)]
 mod tests;
@@ -41,10 +46,11 @@ mod watch;
 pub use accounts::PageOptions;
 pub use batch::Transaction;
 pub use builder::{BuildError, ClientBuilder};
-pub use changes::{Change, Changes, ChangesOptions};
+pub use changes::{Changes, ChangesOptions};
 pub use client::Client;
 pub use counters::{AddOptions, CounterValue};
-pub use error::Error;
+pub use error::{Error, ReadError};
+pub use events::Change;
 pub use kvfleet_api::{
     access::{Permissions, Rule, Scope},
     account::{AuditEntry, CreatedToken, Listing, NewToken, NewUser, Secret, TokenInfo, UserInfo, UserUpdate, Whoami},
@@ -54,6 +60,7 @@ pub use kvfleet_api::{
 };
 pub use lists::{ChangedList, ListOptions};
 pub use lock::{LockGuard, LockLoss, LockOptions};
+pub use mirror::{Mirror, Snapshot};
 pub use operation::{Check, End, Operation, Value};
 pub use options::{DeleteOptions, GetOptions, PutOptions};
 pub use ranges::RangeDeletion;

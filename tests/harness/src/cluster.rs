@@ -144,11 +144,13 @@ impl Cluster {
         self.members.get(index).expect("a member of the cluster").address(port)
     }
 
-    /// Returns a client with one connection to the member, and this request timeout.
+    /// Returns a client with one connection to the member, and this request timeout. It makes one attempt, and also works with members of
+    /// the previous release.
     pub fn client_with(&self, tenant: &str, token: &str, index: usize, timeout: Duration) -> Result<Client> {
         let http = client_builder()?.timeout(timeout).pool_max_idle_per_host(1).build()?;
         let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.address(index, Port::Data));
-        Ok(Client::with_http(&endpoint, token, http)?)
+        let client = Client::with_http(&endpoint, token, http)?.with_attempt_timeout(Duration::MAX);
+        Ok(client.without_retries().without_sequences())
     }
 
     /// Blocks until a shard has a leader, and returns the index of the one with the highest term.

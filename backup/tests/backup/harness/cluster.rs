@@ -235,6 +235,6 @@ impl Cluster {
 
     fn client_with(&self, shard: u32, tenant: &str, token: &str) -> Client {
         let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.shard_address(shard, Port::Data));
-        Client::new(&endpoint, token).unwrap().with_retries(TIMEOUT)
+        Client::new(&endpoint, token).unwrap().without_sequences().with_retries(TIMEOUT)
     }
 }

@@ -115,7 +115,8 @@ impl Client {
         let login = Login::new(self.tenant(), username, password);
         let request = self.root_request(Method::POST, path::LOGIN).json(&login);
         let anonymous = self.clone().with_source(TokenSource::fixed(""));
-        let tokens = anonymous.send(Effect::Write, request).await?.json().await?;
+        // A duplicate only starts a second session.
+        let tokens = anonymous.send(Effect::Repeatable, request).await?.json().await?;
         Ok(anonymous.with_session(tokens))
     }
 
@@ -142,6 +143,6 @@ impl Client {
     async fn listing<T: DeserializeOwned>(&self, resource: &str, page: &PageOptions) -> Result<Listing<T>, Error> {
         let request = self.request(Method::GET, resource);
         let request = request.query(&[("cursor", &page.cursor)]).query(&[("limit", page.limit)]);
-        Ok(self.send(Effect::Read, request).await?.json().await?)
+        self.read(request).await
     }
 }

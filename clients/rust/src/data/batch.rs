@@ -13,6 +13,8 @@ use super::{
 
 #[derive(Serialize)]
 struct BatchRequest<'a> {
+    #[serde(rename = "if", skip_serializing_if = "<[Check]>::is_empty")]
+    checks: &'a [Check],
     atomic: bool,
     ops: &'a [Operation],
 }
@@ -36,9 +38,18 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with the problem of the first failing operation, which its `pointer` identifies (`/ops/3`).
     pub async fn batch(&self, operations: &[Operation]) -> Result<BatchResponse, Error> {
+        self.batch_if(&[], operations).await
+    }
+
+    /// Like [`Client::batch`], if all conditions hold. With [`LockGuard::condition`](super::LockGuard::condition), only the lock's holder
+    /// can write.
+    ///
+    /// # Errors
+    /// `precondition-failed` if a condition does not hold, which its `pointer` identifies (`/if/0`).
+    pub async fn batch_if(&self, checks: &[Check], operations: &[Operation]) -> Result<BatchResponse, Error> {
         let atomic = true;
         let ops = operations;
-        self.post("batch", &BatchRequest { atomic, ops }).await
+        self.post("batch", &BatchRequest { checks, atomic, ops }).await
     }
 
     /// Executes every operation that can succeed. The response's `results` report which ones failed, and why.
@@ -48,7 +59,7 @@ impl Client {
     pub async fn batch_non_atomic(&self, operations: &[Operation]) -> Result<BatchResponse, Error> {
         let atomic = false;
         let ops = operations;
-        self.post("batch", &BatchRequest { atomic, ops }).await
+        self.post("batch", &BatchRequest { checks: &[], atomic, ops }).await
     }
 
     /// Executes a transaction.

@@ -3,7 +3,6 @@
 use std::{
     env, fmt, fs, io,
     path::{Path, PathBuf},
-    sync::Arc,
 };
 
 use kvfleet_api::account::Secret;
@@ -72,7 +71,7 @@ pub struct ClientBuilder {
     origin: Option<SecretOrigin>,
     ca: Ca,
     token: Token,
-    http: reqwest::ClientBuilder,
+    http: Box<dyn Fn() -> reqwest::ClientBuilder + Send + Sync>,
 }
 
 impl Client {
@@ -83,8 +82,13 @@ impl Client {
             origin: None,
             ca: Ca::System,
             token: Token::Fixed("".into()),
-            http: default_http(),
+            http: Box::new(default_http),
         }
+    }
+
+    /// Like [`Client::builder`], with an endpoint for each member. The client uses the next one when a member is unavailable.
+    pub fn builder_with_endpoints(endpoints: impl IntoIterator<Item = impl Into<String>>) -> ClientBuilder {
+        Client::builder(&Vec::from_iter(endpoints.into_iter().map(Into::into)).join(","))
     }
 
     /// Creates a client from the credentials Secret that is mounted at `directory`. See [`ClientBuilder::from_secret`].
@@ -119,7 +123,7 @@ impl ClientBuilder {
 
     /// Configures a client from the environment. An empty variable counts as unset.
     ///
-    /// - `KVFLEET_TLS_ENDPOINT`, or else `KVFLEET_ENDPOINT`.
+    /// - `KVFLEET_TLS_ENDPOINT`, or else `KVFLEET_ENDPOINT`: one URL, or a comma-separated list.
     /// - `KVFLEET_TOKEN`, or else `KVFLEET_TOKEN_FILE`. Both are optional.
     /// - `KVFLEET_CA`, which is optional: a path, or the PEM text itself.
     ///
@@ -171,9 +175,10 @@ impl ClientBuilder {
         self
     }
 
-    /// Replaces the default HTTP settings, for custom timeouts, proxies or name resolution. Their TLS settings are ignored.
-    pub fn http(mut self, http: reqwest::ClientBuilder) -> Self {
-        self.http = http;
+    /// Replaces the default HTTP settings, for custom timeouts, proxies or name resolution. Their TLS settings are ignored. The client
+    /// calls `http` for each new connection pool.
+    pub fn http(mut self, http: impl Fn() -> reqwest::ClientBuilder + Send + Sync + 'static) -> Self {
+        self.http = Box::new(http);
         self
     }
 
@@ -183,14 +188,12 @@ impl ClientBuilder {
     /// Fails if a file cannot be read, or if the CA or the endpoint is invalid.
     pub fn build(self) -> Result<Client, BuildError> {
         let tls = self.ca.load()?.into_config().map_err(Error::from)?;
-        let http = self.http.tls_backend_preconfigured(tls).build().map_err(Error::from)?;
+        let new_pool = move || (self.http)().tls_backend_preconfigured(tls.clone()).build();
         let source = match self.token {
             Token::Fixed(token) => TokenSource::fixed(token.expose()),
             Token::File(file) => TokenSource::File(TokenFile::new(&read_text(&file)?, file).polled()),
         };
-        let mut client = Client::with_http(&self.endpoint, "", http)?.with_source(source);
-        client.origin = self.origin.map(Arc::new);
-        Ok(client)
+        Ok(Client::assemble(&self.endpoint, self.origin, Box::new(new_pool), source)?)
     }
 }
 

@@ -6,19 +6,15 @@ use std::{
 };
 
 use kvfleet_api::record::Consistency;
-use reqwest::Method;
-use serde::Deserialize;
 
 use super::{
-    backoff::Backoff,
     client::Client,
-    error::{Error, check_status},
+    error::Error,
+    events::{Change, Event, Events},
     options::GetOptions,
+    outage::Outage,
     scan::{Record, ScanOptions},
 };
-
-/// The server's long-poll timeout plus a margin for the round trip.
-pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Options of a change feed. The default follows all future changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,55 +23,25 @@ pub struct ChangesOptions {
     pub since: Option<u64>,
     /// Only changes of keys with this prefix.
     pub prefix: Option<String>,
-    /// First deliver a `put` for every current record, in key order. `since` is then ignored.
+    /// First deliver a `put` for every current record, in key order. `since` is then ignored. For a local copy, use [`Client::mirror`].
     pub initial: bool,
 }
 
-/// A change of one record.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct Change {
-    /// `put`, `delete`, `expire` or, in a cache, `evict`. Later servers may add more kinds.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// The record's key.
-    pub key: String,
-    /// The revision of the change.
-    pub revision: u64,
-    /// The time of the change in RFC 3339.
-    pub time: String,
-    /// For a `put`, the record as it was written. The value is missing if the put left a large value unchanged and that value has been
-    /// replaced since. It is then the same as in the previous put.
-    #[serde(default)]
-    pub item: Option<Record>,
-}
-
-#[derive(Deserialize)]
-struct ChangesPage {
-    changes: Vec<Change>,
-    revision: u64,
-}
-
-/// How long a poll waits for a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PollWait {
-    Long,
-    None,
-}
-
-/// A change feed. It holds a connection only while a caller waits for the next change.
+/// A change feed. It holds a connection from the first call of [`Changes::next`] until it is dropped.
 #[derive(Debug)]
 pub struct Changes {
     client: Client,
     prefix: Option<String>,
     key: Option<String>,
-    /// All changes up to this revision have been returned.
-    revision: Option<u64>,
-    /// Changes not returned yet, each with the revision to resume from after it.
-    pending: VecDeque<(Change, Option<u64>)>,
-    /// The revision up to which changes have been fetched. `None` until the server has reported its current revision.
-    fetched: Option<u64>,
+    events: Option<Events>,
+    /// The revision up to which changes have been read. `None` until the server has reported its current revision.
+    cursor: Option<u64>,
+    /// The last `expire`. A stream that resumes between it and the `put` that caused it sends it again.
+    expired: Option<(String, u64)>,
     /// Options for the next page of the initial records, which precede the changes.
     initial_scan: Option<ScanOptions>,
+    /// Initial records that are not returned yet.
+    records: VecDeque<Record>,
     /// Revisions of the records that were written during the initial scan. Changes up to them are already covered by the scan.
     scanned: HashMap<String, u64>,
     max_scanned: u64,
@@ -85,19 +51,19 @@ impl Client {
     /// Follows the changes of the tenant's records.
     pub fn changes(&self, options: ChangesOptions) -> Changes {
         let ChangesOptions { since, prefix, initial } = options;
-        let since = if initial { None } else { since };
         let initial_scan = initial.then(|| ScanOptions {
             prefix: prefix.clone(),
             ..ScanOptions::default()
         });
         Changes {
-            client: self.clone(),
+            client: self.for_own_retries(),
             prefix,
             key: None,
-            revision: since,
-            pending: VecDeque::new(),
-            fetched: since,
+            events: None,
+            cursor: since.filter(|_| !initial),
+            expired: None,
             initial_scan,
+            records: VecDeque::new(),
             scanned: HashMap::new(),
             max_scanned: 0,
         }
@@ -117,74 +83,70 @@ impl Changes {
     /// Returns the revision to resume from, later or on another member. `None` before the first response, and with `initial` until all
     /// records have been returned.
     pub fn revision(&self) -> Option<u64> {
-        self.revision
+        let has_all_records = self.initial_scan.is_none() && self.records.is_empty();
+        self.cursor.filter(|cursor| has_all_records && *cursor >= self.max_scanned)
     }
 
-    /// Waits for the next change, without a time limit. Retries after a broken connection and while the server is unavailable, and
-    /// resumes with a renewed token after a 401. Cancel safe: dropping the future loses no change.
+    /// Waits for the next change, without a time limit. Retries after a broken or silent connection and while the server is unavailable,
+    /// and resumes with a renewed token after a 401. Cancel safe: dropping the future loses no change.
     ///
     /// # Errors
     /// [`Error::Refused`] if a retry cannot help, such as `revision-compacted` if the history no longer has the changes.
     pub async fn next(&mut self) -> Result<Change, Error> {
-        let mut backoff = Backoff::new(Duration::MAX);
+        let mut outage = Outage::new(Duration::MAX);
         loop {
-            if let Some(change) = self.pop() {
-                return Ok(change);
-            }
-            let token = self.client.token.current();
-            match self.fetch(PollWait::Long).await {
-                Ok(()) => backoff = Backoff::new(Duration::MAX),
-                Err(error) if self.client.can_resume(&error, &token) => {
-                    backoff.wait().await;
-                }
-                Err(error) => return Err(error),
+            match self.step().await {
+                Ok(Some(change)) => return Ok(change),
+                Ok(None) => outage.end(),
+                Err(error) if error.is_transient() => outage.wait(error).await?,
+                Err(error) => return Err(error.of_read()),
             }
         }
     }
 
-    /// Returns the next change that has already been fetched.
-    pub(super) fn pop(&mut self) -> Option<Change> {
-        let (change, resume) = self.pending.pop_front()?;
-        self.revision = resume;
-        Some(change)
+    /// Returns an initial record, fetches a page of them, or reads one event. It does not retry.
+    pub(super) async fn step(&mut self) -> Result<Option<Change>, Error> {
+        if let Some(record) = self.records.pop_front() {
+            return Ok(Some(put_of(record)));
+        }
+        if let (Some(start), Some(scan)) = (self.cursor, &self.initial_scan) {
+            // The stream has reported the revision that the scan starts at. It would only be idle during the scan.
+            self.events = None;
+            return self.fetch_records(start, scan.clone()).await.map(|()| None);
+        }
+
+        let query = [
+            ("since", self.cursor.map(|revision| revision.to_string())),
+            ("prefix", self.prefix.clone()),
+            ("key", self.key.clone()),
+        ];
+        let events = match &mut self.events {
+            Some(events) => events,
+            closed => closed.insert(Events::open(&self.client, &query).await?),
+        };
+        let event = events.next().await.inspect_err(|_| self.events = None)?;
+        Ok(self.advance(event))
     }
 
-    /// Fetches the next page, without retries. All earlier changes must have been popped.
-    pub(super) async fn fetch(&mut self, wait: PollWait) -> Result<(), Error> {
-        if let (Some(start), Some(scan)) = (self.fetched, &self.initial_scan) {
-            return self.fetch_records(start, scan.clone()).await;
-        }
+    /// Moves the cursor past an event. Returns its change, unless the caller already has it.
+    fn advance(&mut self, event: Event) -> Option<Change> {
+        let change = match event {
+            Event::Bookmark { revision, .. } => {
+                self.cursor = self.cursor.max(Some(revision));
+                return None;
+            }
+            Event::Change(change) => *change,
+        };
+        self.cursor = self.cursor.max(Some(change.revision));
 
-        let mut page = self.poll(wait).await?;
-        if self.initial_scan.is_some() {
-            // The initial scan covers these changes.
-            page.changes.clear();
+        let is_scanned = self.scanned.get(&change.key).is_some_and(|scanned| change.revision <= *scanned);
+        if change.revision > self.max_scanned {
+            self.scanned = HashMap::new();
         }
-        self.enqueue(page);
-        Ok(())
-    }
-
-    fn enqueue(&mut self, ChangesPage { changes, revision }: ChangesPage) {
-        let is_new = |change: &Change| self.scanned.get(&change.key).is_none_or(|scanned| change.revision > *scanned);
-        let mut unseen = changes.into_iter().filter(is_new).peekable();
-        let mut pending = VecDeque::new();
-        while let Some(change) = unseen.next() {
-            let resume = if unseen.peek().is_some() { change.revision } else { revision };
-            pending.push_back((change, self.resume_point(resume)));
-        }
-        drop(unseen);
-        self.pending = pending;
-        self.fetched = Some(revision);
-        if self.pending.is_empty() {
-            self.revision = self.resume_point(revision);
-        }
-        if revision >= self.max_scanned {
-            self.scanned.clear();
-        }
-    }
-
-    fn resume_point(&self, revision: u64) -> Option<u64> {
-        (self.initial_scan.is_none() && revision >= self.max_scanned).then_some(revision)
+        let expired = (change.kind == "expire").then(|| (change.key.clone(), change.revision));
+        let is_repeated = expired.is_some() && expired == self.expired;
+        self.expired = expired;
+        (!is_scanned && !is_repeated).then_some(change)
     }
 
     async fn fetch_records(&mut self, start: u64, mut scan: ScanOptions) -> Result<(), Error> {
@@ -199,87 +161,53 @@ impl Changes {
         };
         scan.cursor = cursor;
         self.initial_scan = scan.cursor.is_some().then_some(scan);
-        for record in records {
-            if record.revision > start {
-                self.scanned.insert(record.key.clone(), record.revision);
-                self.max_scanned = self.max_scanned.max(record.revision);
-            }
-            self.pending.push_back((Change::from_record(record), None));
+
+        for record in records.iter().filter(|record| record.revision > start) {
+            self.scanned.insert(record.key.clone(), record.revision);
+            self.max_scanned = self.max_scanned.max(record.revision);
         }
-        let resume = self.resume_point(start);
-        match self.pending.back_mut() {
-            Some((_, last)) => *last = resume,
-            None => self.revision = resume,
-        }
+        self.records = records.into();
         Ok(())
-    }
-
-    async fn poll(&self, wait: PollWait) -> Result<ChangesPage, Error> {
-        let mut query = Vec::from_iter(self.fetched.map(|revision| ("since", revision.to_string())));
-        // The first poll gets the current revision without waiting, so that no change is missed if a long poll breaks.
-        if self.fetched.is_none() || wait == PollWait::None {
-            query.push(("timeout", "0s".to_owned()));
-        }
-        query.extend(self.prefix.clone().map(|prefix| ("prefix", prefix)));
-        query.extend(self.key.clone().map(|key| ("key", key)));
-
-        let request = self.client.request(Method::GET, "changes").query(&query).timeout(POLL_TIMEOUT);
-        Ok(check_status(self.client.execute(request).await?).await?.json().await?)
     }
 }
 
-impl Change {
-    /// Represents a current record as a `put`.
-    fn from_record(record: Record) -> Self {
-        Change {
-            kind: "put".to_owned(),
-            key: record.key.clone(),
-            revision: record.revision,
-            time: record.updated_at.clone(),
-            item: Some(record),
-        }
+/// Represents a current record as a `put`.
+fn put_of(record: Record) -> Change {
+    Change {
+        kind: "put".to_owned(),
+        key: record.key.clone(),
+        revision: record.revision,
+        time: record.updated_at.clone(),
+        value_omitted: record.value.is_none(),
+        item: Some(record),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
-    fn page(revision: u64, changes: &[(&str, u64)]) -> ChangesPage {
-        let change = |(key, revision): &(&str, u64)| Change {
-            kind: "put".to_owned(),
-            key: (*key).to_owned(),
-            revision: *revision,
-            time: String::new(),
-            item: None,
-        };
-        let changes = changes.iter().map(change).collect();
-        ChangesPage { changes, revision }
-    }
-
     #[test]
-    fn changes_covered_by_initial_scan_are_skipped() {
+    fn changes_that_the_caller_already_has_are_skipped() {
         let client = Client::new("http://kv.example/api/v1/tenants/acme", "token").unwrap();
         let mut changes = client.changes(ChangesOptions::default());
         // Simulate an initial scan during which `b` was rewritten at revisions 11 and 13.
         changes.scanned.insert("b".to_owned(), 13);
         changes.max_scanned = 13;
-        let mut actual = Vec::new();
-        for page in [
-            page(12, &[("b", 11), ("a", 12)]),
-            page(15, &[("b", 13), ("b", 14), ("a", 15)]),
-            page(17, &[]),
+        for (kind, key, revision, is_returned, resume) in [
+            ("put", "b", 11, false, None),
+            ("put", "a", 12, true, None),
+            ("put", "b", 13, false, Some(13)),
+            ("put", "b", 14, true, Some(14)),
+            ("expire", "a", 14, true, Some(14)),
+            ("expire", "a", 14, false, Some(14)),
+            ("put", "a", 15, true, Some(15)),
         ] {
-            changes.enqueue(page);
-            actual.extend(
-                changes
-                    .pending
-                    .drain(..)
-                    .map(|(change, resume)| (change.key, change.revision, resume)),
-            );
+            let change = serde_json::from_value(json!({"type": kind, "key": key, "revision": revision, "time": ""})).unwrap();
+            let returned = changes.advance(Event::Change(change));
+            assert_eq!((returned.is_some(), changes.revision()), (is_returned, resume), "{kind} {revision}");
         }
-        let expected = [("a", 12, None), ("b", 14, Some(14)), ("a", 15, Some(15))];
-        assert_eq!(actual, expected.map(|(key, revision, resume)| (key.to_owned(), revision, resume)));
-        assert_eq!((changes.revision(), changes.fetched), (Some(17), Some(17)));
     }
 }

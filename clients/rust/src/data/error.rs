@@ -1,5 +1,7 @@
 //! The error type of the data client, and what each error implies for retries and for the outcome of a write.
 
+use std::fmt;
+
 use kvfleet_api::{Code, Problem, error::Outcome};
 use reqwest::{RequestBuilder, Response};
 
@@ -12,8 +14,8 @@ const PROXY_LIMIT_HINT: &str = "a proxy refused the size of the body; raise its 
 /// Error of a request to the data port.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The endpoint is not a tenant URL.
-    #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")]
+    /// The endpoint is not a tenant URL, or names another tenant than the first one of its list.
+    #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme; all endpoints must name one tenant")]
     Endpoint(String),
     /// The server rejected the request.
     #[error("{} ({}){}", .0.detail, .0.code_text(), outcome_hint(.0))]
@@ -26,15 +28,37 @@ pub enum Error {
         /// The beginning of the body.
         body: String,
     },
-    /// A streamed response ended early or stalled.
+    /// A streamed response ended early.
     #[error("the response was interrupted before its end")]
     BrokenOff,
+    /// The connection was silent for too long.
+    #[error("the server did not respond in time{OUTCOME_HINT}")]
+    TimedOut,
+    /// A read failed without a refusal by the server. Nothing was written.
+    #[error(transparent)]
+    Read(ReadError),
     /// TLS cannot be set up.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The connection failed; a write may or may not have taken effect, unless the connection was never made.
     #[error("the request to the server failed{}", if never_sent(.0) { "" } else { OUTCOME_HINT })]
     Transport(#[from] reqwest::Error),
+}
+
+/// The error of a read, without the warning about the outcome of a write.
+#[derive(Debug)]
+pub struct ReadError(pub Box<Error>);
+
+impl fmt::Display for ReadError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.0.to_string().trim_end_matches(OUTCOME_HINT))
+    }
+}
+
+impl std::error::Error for ReadError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        self.0.source()
+    }
 }
 
 impl Error {
@@ -45,21 +69,38 @@ impl Error {
             Error::Endpoint(_) | Error::Tls(_) => false,
             Error::Refused(problem) => problem.retryable,
             Error::Unexpected { status, .. } => *status >= 500,
-            Error::Transport(_) | Error::BrokenOff => true,
+            Error::Transport(_) | Error::BrokenOff | Error::TimedOut => true,
+            Error::Read(ReadError(error)) => error.is_retryable(),
         }
     }
 
     /// Returns whether a write that failed with this error took effect.
     pub fn outcome(&self) -> Outcome {
         match self {
-            Error::Endpoint(_) | Error::Tls(_) => Outcome::NotApplied,
+            Error::Endpoint(_) | Error::Tls(_) | Error::Read(_) => Outcome::NotApplied,
             Error::Refused(problem) if problem.status < 500 => Outcome::NotApplied,
             Error::Refused(problem) => problem.outcome.unwrap_or(Outcome::Unknown),
             Error::Unexpected { status: 300..500, .. } => Outcome::NotApplied,
             Error::Unexpected { .. } => Outcome::Unknown,
             Error::Transport(error) if never_sent(error) => Outcome::NotApplied,
-            Error::Transport(_) | Error::BrokenOff => Outcome::Unknown,
+            Error::Transport(_) | Error::BrokenOff | Error::TimedOut => Outcome::Unknown,
         }
+    }
+
+    /// Converts the error of a request that changes nothing, so that its outcome is not unknown.
+    pub(super) fn of_read(mut self) -> Self {
+        if self.outcome() == Outcome::NotApplied {
+            return self;
+        }
+        let Error::Refused(problem) = &mut self else {
+            return Error::Read(ReadError(Box::new(self)));
+        };
+        problem.outcome = Some(Outcome::NotApplied);
+        self
+    }
+
+    pub(super) fn has_code(&self, code: Code) -> bool {
+        matches!(self, Error::Refused(problem) if problem.code == code)
     }
 
     /// Whether the server rejected the request's token, as opposed to a password in its body.
@@ -76,10 +117,11 @@ impl Error {
     pub(super) fn is_transient(&self) -> bool {
         match self {
             Error::Endpoint(_) | Error::Tls(_) => false,
-            Error::Refused(problem) => matches!(problem.status, 429 | 503),
+            Error::Refused(problem) => matches!(problem.status, 429 | 503 | 504),
             Error::Unexpected { status, .. } => matches!(status, 429 | 502..=504),
             Error::Transport(error) => !error.is_builder(),
-            Error::BrokenOff => true,
+            Error::BrokenOff | Error::TimedOut => true,
+            Error::Read(ReadError(error)) => error.is_transient(),
         }
     }
 }

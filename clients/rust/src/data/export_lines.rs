@@ -60,9 +60,7 @@ struct EndLine {
 /// The progress of an export over one or more responses. It performs no I/O.
 #[derive(Debug, Default)]
 pub struct ExportLines {
-    /// Received bytes that are not parsed yet. The first `searched` bytes contain no newline.
-    buffer: BytesMut,
-    searched: usize,
+    lines: LineBuffer,
     last_key: Option<String>,
     /// Records of the current response.
     received: u64,
@@ -86,8 +84,7 @@ impl ExportLines {
     /// Discards the rest of an interrupted response.
     pub fn restart(&mut self) {
         if self.sent.is_none() {
-            self.buffer.clear();
-            self.searched = 0;
+            self.lines = LineBuffer::default();
             self.received = 0;
             self.parts = 0;
         }
@@ -95,7 +92,7 @@ impl ExportLines {
 
     /// Appends a chunk of the current response.
     pub fn push(&mut self, chunk: &[u8]) {
-        self.buffer.extend_from_slice(chunk);
+        self.lines.push(chunk);
     }
 
     /// Returns the next record as the member sent it, with its line feed. `None` if the export is complete or needs another chunk.
@@ -126,7 +123,7 @@ impl ExportLines {
         parse: impl FnOnce(&Bytes) -> Option<(String, u64, T)>,
     ) -> Result<Option<ExportLine<T>>, ExportError> {
         if self.sent.is_none()
-            && let Some(line) = self.split_line()?
+            && let Some(line) = self.lines.split()?
         {
             if let Some((key, parts, record)) = parse(&line) {
                 if parts != std::mem::take(&mut self.parts) {
@@ -150,8 +147,23 @@ impl ExportLines {
             _ => Ok(None),
         }
     }
+}
 
-    fn split_line(&mut self) -> Result<Option<Bytes>, ExportError> {
+/// The bytes of a streamed body that are not parsed yet.
+#[derive(Debug, Default)]
+pub(super) struct LineBuffer {
+    buffer: BytesMut,
+    /// This many bytes at the start contain no newline.
+    searched: usize,
+}
+
+impl LineBuffer {
+    pub(super) fn push(&mut self, chunk: &[u8]) {
+        self.buffer.extend_from_slice(chunk);
+    }
+
+    /// Returns the next complete line, with its line feed.
+    pub(super) fn split(&mut self) -> Result<Option<Bytes>, ExportError> {
         let rest = self.buffer.get(self.searched..).unwrap_or_default();
         let newline = rest.iter().position(|byte| *byte == b'\n');
         self.searched += newline.unwrap_or(rest.len());

@@ -43,12 +43,7 @@ pub(super) fn record_revision(response: &Response) -> Result<u64, Error> {
 
 impl Client {
     /// Sends a write with one header for each metadata entry, or with `KV-Metadata` if an entry could be lost that way.
-    pub(super) async fn send_with_metadata(
-        &self,
-        effect: Effect,
-        mut request: RequestBuilder,
-        meta: &BTreeMap<String, String>,
-    ) -> Result<Response, Error> {
+    pub(super) async fn send_with_metadata(&self, mut request: RequestBuilder, meta: &BTreeMap<String, String>) -> Result<Response, Error> {
         if meta.iter().all(|(name, text)| is_plain(name, text)) {
             for (name, text) in meta {
                 request = request.header(format!("{}{name}", header::META_PREFIX), text.as_bytes());
@@ -56,7 +51,7 @@ impl Client {
         } else {
             request = request.header(header::METADATA, json_object(meta).into_bytes());
         }
-        self.send(effect, request).await
+        self.send(Effect::Idempotent, request).await
     }
 }
 

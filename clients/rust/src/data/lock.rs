@@ -3,11 +3,16 @@
 
 mod acquire;
 mod guard;
+mod queues;
 mod record;
 
 use std::{env, fs, time::Duration};
 
+use kvfleet_api::Code;
+use tokio::time::sleep;
+
 pub use self::guard::{LockGuard, LockLoss};
+pub(super) use self::queues::LockQueues;
 use self::{
     acquire::{Acquisition, Attempt},
     record::LockRecord,
@@ -15,6 +20,7 @@ use self::{
 use super::{client::Client, error::Error};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
+const QUOTA_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Options of a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,22 +58,32 @@ impl LockOptions {
 impl Client {
     /// Waits until the lock at `key` is free, and acquires it. The guard renews it in a background task.
     ///
+    /// Callers of this client and its clones wait in one queue per key. If the tenant's quota has no room for the record, the call logs a
+    /// warning and keeps trying.
+    ///
     /// To limit the wait, drop the future, for example with `tokio::time::timeout`. A record that it may have written is then removed in the
     /// background, or expires.
     ///
     /// # Errors
     /// The last error after 30 s of failed requests, or [`Error::Refused`] if a retry cannot help, such as `invalid-ttl`.
     pub async fn lock(&self, key: &str, options: &LockOptions) -> Result<LockGuard, Error> {
+        let _first_in_queue = self.lock_queues.enter(key).await;
         let mut acquisition = self.acquisition(key, options);
         loop {
-            match acquisition.attempt().await? {
-                Attempt::Acquired(guard) => return Ok(guard),
-                Attempt::Taken(other) => acquisition.wait_until_free(other).await?,
+            match acquisition.attempt().await {
+                Ok(Attempt::Acquired(guard)) => return Ok(guard),
+                Ok(Attempt::Taken(other)) => Box::pin(acquisition.wait_until_free(other)).await?,
+                Err(error) if error.has_code(Code::KeyCountExceeded) || error.has_code(Code::StorageQuotaExceeded) => {
+                    tracing::warn!(?key, %error, "cannot acquire the lock until the tenant's quota has room for its record");
+                    sleep(QUOTA_RETRY_DELAY).await;
+                }
+                Err(error) => return Err(error),
             }
         }
     }
 
-    /// Acquires the lock at `key` if it is free. Returns `None` if it has another holder. Fails like [`Client::lock`].
+    /// Acquires the lock at `key` if it is free. Returns `None` if it has another holder. Fails like [`Client::lock`], and also if
+    /// the tenant's quota has no room for the record.
     pub async fn try_lock(&self, key: &str, options: &LockOptions) -> Result<Option<LockGuard>, Error> {
         Ok(match self.acquisition(key, options).attempt().await? {
             Attempt::Acquired(guard) => Some(guard),

@@ -73,9 +73,10 @@ pub enum End {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 enum Condition {
     Revision(u64),
+    CreateRevision(u64),
     Exists(bool),
 }
 
@@ -232,6 +233,13 @@ impl Operation {
         self
     }
 
+    /// Requires the record to have been created at this revision. 0 requires it to be absent.
+    #[must_use]
+    pub fn if_create_revision(mut self, revision: u64) -> Self {
+        self.condition = Some(Condition::CreateRevision(revision));
+        self
+    }
+
     /// Sets the client's time of the write in Unix milliseconds. The write is rejected if the key has a later timestamp.
     #[must_use]
     pub fn timestamp(mut self, timestamp: u64) -> Self {
@@ -257,7 +265,7 @@ impl Operation {
     }
 }
 
-/// A condition on one record in a transaction.
+/// A condition on one record, for a transaction or a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Check {
     key: String,
@@ -266,31 +274,29 @@ pub struct Check {
 }
 
 impl Check {
+    fn new(key: impl Into<String>, condition: Condition) -> Self {
+        let key = key.into();
+        Check { key, condition }
+    }
+
     /// Holds if the record has this revision. 0 means that it is absent.
     pub fn revision(key: impl Into<String>, revision: u64) -> Self {
-        let condition = Condition::Revision(revision);
-        Check {
-            key: key.into(),
-            condition,
-        }
+        Check::new(key, Condition::Revision(revision))
+    }
+
+    /// Holds if the record was created at this revision, whatever was written to it since. 0 means that it is absent.
+    pub fn create_revision(key: impl Into<String>, revision: u64) -> Self {
+        Check::new(key, Condition::CreateRevision(revision))
     }
 
     /// Holds if the record exists.
     pub fn exists(key: impl Into<String>) -> Self {
-        let condition = Condition::Exists(true);
-        Check {
-            key: key.into(),
-            condition,
-        }
+        Check::new(key, Condition::Exists(true))
     }
 
     /// Holds if the record does not exist.
     pub fn absent(key: impl Into<String>) -> Self {
-        let condition = Condition::Exists(false);
-        Check {
-            key: key.into(),
-            condition,
-        }
+        Check::new(key, Condition::Exists(false))
     }
 }
 

@@ -34,9 +34,14 @@ impl Outage {
         self.backoff = None;
     }
 
+    /// Sleeps before the next attempt. Returns false at once if the timeout would end first.
+    pub(super) async fn pause(&mut self) -> bool {
+        self.backoff.get_or_insert_with(|| Backoff::new(self.timeout)).wait().await
+    }
+
     /// Sleeps before the next attempt. Returns `error` once the timeout has passed, and then starts over.
     pub(super) async fn wait(&mut self, error: Error) -> Result<(), Error> {
-        if self.backoff.get_or_insert_with(|| Backoff::new(self.timeout)).wait().await {
+        if self.pause().await {
             return Ok(());
         }
         self.end();

@@ -3,7 +3,11 @@
 use kvfleet_api::range::{RangeDeleted, RangeLeft};
 use reqwest::Method;
 
-use super::{client::Client, error::Error, retry::Effect};
+use super::{
+    client::Client,
+    error::{Error, unexpected},
+    retry::Effect,
+};
 
 /// The result of a range delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,8 +22,6 @@ impl Client {
     /// Deletes all records whose keys start with `prefix`. All of them are absent when this returns. If there are more than 1,000, their
     /// space is freed shortly afterwards; see [`Client::left_to_delete`].
     ///
-    /// The request is never retried if its outcome is unknown, because a retry would delete records written in the meantime.
-    ///
     /// # Errors
     /// [`Error::Refused`] with `invalid-parameter` for an empty prefix, which would match every record.
     pub async fn delete_range(&self, prefix: &str) -> Result<RangeDeletion, Error> {
@@ -33,7 +35,7 @@ impl Client {
 
     async fn delete_keys(&self, selector: (&str, &str)) -> Result<RangeDeletion, Error> {
         let request = self.request(Method::DELETE, "keys").query(&[selector]);
-        let result: RangeDeleted = self.send(Effect::Write, request).await?.json().await?;
+        let result: RangeDeleted = self.send(Effect::Idempotent, request).await?.json().await?;
         Ok(RangeDeletion {
             deleted: result.deleted,
             revision: result.revision,
@@ -43,18 +45,14 @@ impl Client {
     /// Counts the records that a range delete would delete, without changing anything.
     pub async fn would_delete(&self, prefix: &str) -> Result<u64, Error> {
         let query = [("prefix", prefix), ("dry_run", "true")];
-        let response = self.send(Effect::Read, self.request(Method::DELETE, "keys").query(&query)).await?;
-        let status = response.status().as_u16();
-        let result: RangeDeleted = response.json().await?;
-        result.would_delete.ok_or_else(|| Error::Unexpected {
-            status,
-            body: format!("{result:?}"),
-        })
+        let result: RangeDeleted = self.read(self.request(Method::DELETE, "keys").query(&query)).await?;
+        let malformed = || unexpected(200, format!("{result:?}").as_bytes()).of_read();
+        result.would_delete.ok_or_else(malformed)
     }
 
     /// Returns the number of records of the range delete at `revision` that still use storage, or 0 once it is complete.
     pub async fn left_to_delete(&self, revision: u64) -> Result<RangeLeft, Error> {
         let request = self.request(Method::GET, &format!("deletions/{revision}"));
-        Ok(self.send(Effect::Read, request).await?.json().await?)
+        self.read(request).await
     }
 }

@@ -70,7 +70,7 @@ impl Client {
         let request = options.apply(self.key_request(Method::PUT, "keys", key).body(value.into()));
         let media_type = options.content_type.as_deref().unwrap_or("application/octet-stream");
         let request = request.header("content-type", media_type.as_bytes());
-        parse_written(&self.send_with_metadata(Effect::Write, request, &options.meta).await?)
+        parse_written(&self.send_with_metadata(request, &options.meta).await?)
     }
 
     /// Creates a record.
@@ -103,7 +103,7 @@ impl Client {
                     request = request.header(name, text.as_bytes());
                 }
             }
-            self.send_with_metadata(Effect::Idempotent, request, &options.meta)
+            self.send_with_metadata(request, &options.meta)
         };
         let response = match (patch, options.content_type.as_deref()) {
             (Patch::Keep, _) => send(None, None, Bytes::new()).await?,
@@ -138,7 +138,7 @@ impl Client {
 
     /// Reads a record at the tenant's default consistency level. Returns `None` if it is absent or expired.
     pub async fn get(&self, key: &str) -> Result<Option<Item>, Error> {
-        self.read_record(key, &[]).await
+        self.read_record(key, &[]).await.map_err(Error::of_read)
     }
 
     /// Like [`Client::get`], with consistency options.
@@ -146,7 +146,7 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with `too-stale` if the member's data is older than the options allow.
     pub async fn get_with(&self, key: &str, options: &GetOptions) -> Result<Option<Item>, Error> {
-        self.read_record(key, &options.query()).await
+        self.read_record(key, &options.query()).await.map_err(Error::of_read)
     }
 
     async fn read_record(&self, key: &str, query: &[(&str, String)]) -> Result<Option<Item>, Error> {
@@ -173,7 +173,7 @@ impl Client {
         let options = options.into();
         let request = with_timestamp(self.key_request(Method::DELETE, "keys", key), options.timestamp);
         let request = with_ack(request, options.ack);
-        let response = self.send(Effect::Write, request).await?;
+        let response = self.send(Effect::Idempotent, request).await?;
         required(&response, header::EXISTED, |text| text.parse().ok())
     }
 }

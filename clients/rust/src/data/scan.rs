@@ -9,7 +9,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
-use super::{client::Client, error::Error, options::GetOptions, retry::Effect};
+use super::{client::Client, error::Error, options::GetOptions};
 
 /// Limit on the first response of [`Client::get_many`]. A member reserves that much memory, however small the records are.
 const FIRST_RESPONSE_BYTES: u64 = 1 << 20;
@@ -192,7 +192,7 @@ impl Client {
         let numbers = numbers.into_iter().filter_map(|(name, number)| Some((name, number?.to_string())));
         let query: Vec<_> = strings.chain(flags).chain(numbers).chain(options.read.query()).collect();
         let request = self.request(Method::GET, "keys").query(&query);
-        Ok(self.send(Effect::Read, request).await?.json().await?)
+        self.read(request).await
     }
 
     /// Counts the records selected by `prefix`, `start` and `end`, ignoring the other options.
@@ -205,7 +205,7 @@ impl Client {
         loop {
             let request = self.request(Method::GET, "keys").query(&bounds).query(&[("count", "true")]);
             let request = request.query(cursor.map(|cursor: String| ("cursor", cursor)).as_slice());
-            let page: CountPage = self.send(Effect::Read, request).await?.json().await?;
+            let page: CountPage = self.read(request).await?;
             count += page.count;
             cursor = page.cursor;
             if cursor.is_none() {
@@ -241,7 +241,7 @@ impl Client {
         let request = self.request(Method::POST, "batch/get").query(&options.query());
         let request = request.query(&[("max_bytes", Some(max_bytes)), ("revision", revision)]);
         let request = request.json(&json!({ "keys": keys }));
-        Ok(self.send(Effect::Read, request).await?.json().await?)
+        self.read(request).await
     }
 }
 

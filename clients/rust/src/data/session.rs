@@ -17,20 +17,17 @@ use tokio::{
 };
 
 use super::{
-    bearer::authorize,
-    error::{Error, check_status},
-    origin::SecretOrigin,
+    attempt,
+    error::Error,
+    route::{ATTEMPT_TIMEOUT, Pool, Route},
 };
 
-/// The server's default request timeout plus a margin for the round trip.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(6);
 /// Delay after a failed refresh, unless a request is waiting for a token.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct Session {
-    http: reqwest::Client,
+    route: Arc<Route>,
     refresh_url: String,
-    origin: Option<Arc<SecretOrigin>>,
     tokens: Locked<Tokens>,
     /// Held during a refresh request.
     refreshing: Arc<tokio::sync::Mutex<()>>,
@@ -60,11 +57,10 @@ impl From<SessionTokens> for Tokens {
 }
 
 impl Session {
-    pub(super) fn new(http: reqwest::Client, refresh_url: String, origin: Option<Arc<SecretOrigin>>, tokens: SessionTokens) -> Arc<Self> {
+    pub(super) fn new(route: Arc<Route>, refresh_url: String, tokens: SessionTokens) -> Arc<Self> {
         Arc::new(Session {
-            http,
+            route,
             refresh_url,
-            origin,
             tokens: Locked::new(tokens.into()),
             refreshing: Arc::default(),
         })
@@ -133,14 +129,11 @@ impl Session {
 
     /// Makes one refresh request. The caller holds `refreshing`.
     async fn exchange(&self) -> Result<(), Error> {
-        let request = authorize(self.http.post(&self.refresh_url), self.tokens.lock().refresh.expose());
+        let token = self.tokens.lock().refresh.expose().to_owned();
         let response = async {
-            let mut request = request.timeout(REFRESH_TIMEOUT).build()?;
-            if let Some(origin) = &self.origin {
-                origin.apply(&mut request).await;
-            }
-            let response = check_status(self.http.execute(request).await?).await?;
-            Ok(response.json::<SessionTokens>().await?)
+            let request = self.route.http().post(&self.refresh_url).build()?;
+            let incoming = attempt::start(&self.route, Pool::Calls, request, &token, ATTEMPT_TIMEOUT).await?;
+            Ok(incoming.finish(ATTEMPT_TIMEOUT).await?.json::<SessionTokens>().await?)
         };
         match response.await {
             Ok(tokens) => *self.tokens.lock() = tokens.into(),

@@ -10,7 +10,7 @@ impl Client {
     pub async fn usage(&self) -> Result<Usage, Error> {
         // With reqwest's default `*/*` and no `User-Agent`, a member of 0.7.0 omits some limits.
         let request = self.request(Method::GET, "usage").header(ACCEPT, "application/json");
-        Ok(self.send(Effect::Read, request).await?.json().await?)
+        self.read(request).await
     }
 
     /// Returns the cluster id, and the tenant, subject and permissions of the token.
@@ -19,6 +19,7 @@ impl Client {
     /// [`Error::Refused`] with `token-invalid` or `token-expired`.
     pub async fn whoami(&self) -> Result<Whoami, Error> {
         let request = self.root_request(Method::GET, path::WHOAMI);
-        Ok(self.send_naming_tenant(Effect::Read, request).await?.json().await?)
+        let read = async { Ok(self.send_naming_tenant(Effect::Read, request).await?.json().await?) };
+        read.await.map_err(Error::of_read)
     }
 }

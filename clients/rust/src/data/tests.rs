@@ -1,4 +1,4 @@
-//! Tests of retries.
+//! Tests of retries, and of responses that a current member does not send.
 
 mod records;
 mod scripted;
@@ -9,14 +9,13 @@ mod transfer;
 use std::time::{Duration, Instant};
 
 use kvfleet_api::{Code, Problem, error::Outcome};
+use tokio::{net::TcpListener, time::timeout};
 
 use self::scripted::{Server, response};
 use super::{Client, Error};
 
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-
 async fn retrying_client(responses: impl IntoIterator<Item = String>) -> Client {
-    Server::start(responses).await.client().with_retries(RETRY_TIMEOUT)
+    Server::start(responses).await.retrying_client()
 }
 
 fn rate_limited() -> String {
@@ -42,7 +41,7 @@ async fn rate_limited_request_is_retried_after_retry_after() {
 
 #[tokio::test]
 async fn no_retry_if_retry_after_exceeds_deadline() {
-    let client = Server::start([rate_limited(), deleted()]).await.client();
+    let client = retrying_client([rate_limited(), deleted()]).await;
     let result = client.with_retries(Duration::from_secs(1)).delete("k").await;
     assert!(matches!(result, Err(Error::Refused(problem)) if problem.code == Code::RateLimited));
 }
@@ -58,19 +57,84 @@ async fn read_retry_honors_retry_after() {
 #[tokio::test]
 async fn read_fails_if_retry_after_exceeds_deadline() {
     let client = retrying_client([response(503, &["retry-after: 18446744073709551615"], ""), found()]).await;
-    let result = client.get("a").await;
-    assert!(matches!(result, Err(Error::Unexpected { status: 503, .. })), "{result:?}");
+    let error = client.get("a").await.unwrap_err();
+    assert!(error.to_string().starts_with("unexpected response 503"), "{error:?}");
 }
 
 #[tokio::test]
 async fn add_with_unknown_outcome_is_retried_with_same_idempotency_key() {
     let created = response(200, &[], r#"{"key":"a","status":201,"revision":7,"value":"1"}"#);
     let server = Server::start([String::new(), created.clone(), created]).await;
-    let client = server.client().with_retries(RETRY_TIMEOUT);
+    let client = server.retrying_client();
     assert_eq!(client.add("a", 1).await.unwrap().revision, 7);
     client.add("a", 1).await.unwrap();
     let keys = server.head_lines("idempotency-key: ");
-    assert!(keys[0] == keys[1] && keys[0] != keys[2], "{keys:?}");
+    assert_eq!(keys, [keys[0].as_str(); 3]);
+    assert_eq!(server.head_lines("kv-sequence: "), ["1", "1", "2"]);
+}
+
+#[tokio::test]
+async fn delete_without_sequences_has_no_key_and_is_not_repeated() {
+    let server = Server::start([String::new(), deleted()]).await;
+    let error = server.retrying_client().without_sequences().delete("a").await.unwrap_err();
+    assert!(error.outcome() == Outcome::Unknown && error.to_string().contains("may have taken effect"));
+    assert!(server.head_lines("idempotency-key: ").is_empty() && server.head_lines("kv-sequence: ").is_empty());
+}
+
+#[tokio::test]
+async fn failed_read_has_no_unknown_outcome() {
+    let timeout = serde_json::to_string(&Problem::new(Code::DeadlineExceeded, "late", "t")).unwrap();
+    for failure in [String::new(), response(502, &[], ""), response(504, &[], &timeout)] {
+        let client = Server::start(vec![failure; 3]).await.client();
+        for error in [
+            client.get("a").await.unwrap_err(),
+            client.usage().await.unwrap_err(),
+            client.whoami().await.unwrap_err(),
+        ] {
+            assert!(error.outcome() == Outcome::NotApplied && error.is_retryable(), "{error:?}");
+            assert!(!error.to_string().contains("write"), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn callers_with_short_deadlines_leave_a_silent_endpoint() {
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let silent = format!("http://{}/api/v1/tenants/acme", silent.local_addr().unwrap());
+    let server = Server::start([found()]).await;
+    let client = Client::builder_with_endpoints([&silent, &server.endpoint]).build().unwrap();
+    let read = async { while timeout(Duration::from_secs(2), client.get("a")).await.is_err() {} };
+    timeout(Duration::from_secs(60), read).await.unwrap();
+    assert_eq!(server.requests().len(), 1);
+
+    let error = Client::new(&format!("{silent},{silent}2"), "t").unwrap_err();
+    assert!(error.to_string().contains("one tenant"), "{error}");
+}
+
+#[tokio::test]
+async fn member_without_a_leader_is_left_only_after_an_election_would_have_ended() {
+    let problem = serde_json::to_string(&Problem::new(Code::NoLeader, "none", "t")).unwrap();
+    let first = Server::start([0, 3, 0].map(|seconds| response(503, &[&format!("retry-after: {seconds}")], &problem))).await;
+    let second = Server::start([found()]).await;
+    let client = Client::builder_with_endpoints([&first.endpoint, &second.endpoint]).build().unwrap();
+    client.get("a").await.unwrap();
+    assert_eq!((first.requests().len(), second.requests().len()), (3, 1));
+}
+
+#[tokio::test]
+async fn mirror_refuses_a_member_without_whole_states() {
+    let page = response(200, &[], r#"{"items":[],"revision":3}"#);
+    let server = Server::start([page, response(200, &[], "{\"type\":\"bookmark\",\"revision\":3}\n")]).await;
+    let error = server.client().mirror("a").await.unwrap_err();
+    assert!(error.to_string().contains("upgrade it"), "{error}");
+}
+
+#[tokio::test]
+async fn mirror_skips_the_states_of_a_lagging_member() {
+    let page = response(200, &[], r#"{"items":[],"revision":5}"#);
+    let bookmarks = [3, 5].map(|revision| format!("{{\"type\":\"bookmark\",\"revision\":{revision},\"whole\":true}}\n"));
+    let server = Server::start([page, response(200, &[], &bookmarks.concat())]).await;
+    assert_eq!(server.client().mirror("a").await.unwrap().latest().revision(), 5);
 }
 
 #[tokio::test]

@@ -4,26 +4,26 @@ use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use reqwest::{Method, Response, header::CONTENT_TYPE};
+use reqwest::{Method, header::CONTENT_TYPE};
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
 
 use super::{
-    backoff::Backoff,
-    client::{Client, random_key},
-    error::{Error, check_status, unexpected},
+    attempt::Incoming,
+    client::Client,
+    error::{Error, unexpected},
     export_lines::{ExportError, ExportLine, ExportLines},
     headers::response_revision,
     operation::Operation,
     options::GetOptions,
+    outage::Outage,
     parts,
     retry::Effect,
     scan::{Envelope, Record},
+    slots::random_key,
 };
 
-/// An export has practically no overall time limit. If the next chunk does not arrive within `CHUNK_TIMEOUT`, it must be requested again.
-const EXPORT_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+/// The silence after which an export or an import fails. A member may slow them down, so they get more time than other requests.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The server writes up to this many records at once, so such a request is atomic.
 const MAX_IMPORT_RECORDS: usize = 500;
@@ -48,7 +48,7 @@ pub struct Export {
     options: ExportOptions,
     revision: Option<u64>,
     /// `None` before the first record and after a failure.
-    response: Option<Response>,
+    response: Option<Incoming>,
     lines: ExportLines,
     /// The parts of the next record.
     parts: Vec<Bytes>,
@@ -70,7 +70,7 @@ impl Client {
     /// Starts an import of records from an export or another source.
     pub fn import_records(&self, on_conflict: OnConflict) -> Import {
         Import {
-            client: self.clone(),
+            client: self.clone().with_attempt_timeout(self.attempt_timeout.max(SILENCE_TIMEOUT)),
             on_conflict,
             lines: Vec::new(),
             bytes: 0,
@@ -80,16 +80,15 @@ impl Client {
 }
 
 impl Export {
-    /// Returns the next record, or `None` after the last one. After a transient failure, a client [with retries](Client::with_retries)
-    /// resumes after the last record. Any other client resumes there at the next call.
+    /// Returns the next record, or `None` after the last one. After a transient failure, it resumes after the last record.
+    /// A client [without retries](Client::without_retries) resumes there at the next call.
     ///
     /// # Errors
-    /// - [`Error::BrokenOff`] or [`Error::Transport`] if the response was interrupted.
+    /// - [`Error::Read`] if the response was interrupted, or if fewer records arrived than the server sent.
     /// - [`Error::Refused`] if the server reports a problem. After `revision-compacted`, start a new export.
-    /// - [`Error::Unexpected`] if fewer records arrived than the server sent.
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
         let mut may_reconnect = true;
-        let mut backoff = Backoff::new(self.client.retry_timeout());
+        let mut outage = Outage::new(self.client.retry_timeout);
         loop {
             let error = match self.read().await {
                 Ok(next) => return Ok(next),
@@ -102,8 +101,8 @@ impl Export {
             if error.is_token_rejected() && std::mem::take(&mut may_reconnect) {
                 continue;
             }
-            if !error.is_transient() || !backoff.wait().await {
-                return Err(error);
+            if !error.is_transient() || !outage.pause().await {
+                return Err(error.of_read());
             }
         }
     }
@@ -136,27 +135,22 @@ impl Export {
                 return Ok(None);
             }
             match &mut self.response {
-                Some(response) => {
-                    let chunk = timeout(CHUNK_TIMEOUT, response.chunk()).await.map_err(|_| Error::BrokenOff)?;
-                    self.lines.push(&chunk?.ok_or(Error::BrokenOff)?);
-                }
+                Some(response) => self.lines.push(&response.chunk(SILENCE_TIMEOUT).await?.ok_or(Error::BrokenOff)?),
                 None => self.response = Some(self.open().await?),
             }
         }
     }
 
     /// Requests the records after the last key.
-    async fn open(&mut self) -> Result<Response, Error> {
+    async fn open(&mut self) -> Result<Incoming, Error> {
         let range = [("prefix", self.options.prefix.as_deref()), ("start_after", self.last_key())];
         let request = self.client.request(Method::GET, "export").query(&range);
         // Before the first record, any revision will do.
         let revision = self.revision.filter(|_| self.lines.last_key().is_some());
         let request = request.query(&[("revision", revision)]);
-        let request = request.query(&self.options.read.query()).timeout(EXPORT_TIMEOUT);
-        let response = timeout(CHUNK_TIMEOUT, self.client.execute(request)).await;
-        let response = check_status(response.map_err(|_| Error::BrokenOff)??).await?;
+        let response = self.client.open(request.query(&self.options.read.query())).await?;
         if revision.is_none() {
-            self.revision = Some(response_revision(&response)?);
+            self.revision = Some(response_revision(response.head())?);
         }
         Ok(response)
     }

@@ -7,8 +7,8 @@ use kvfleet_client::data::{ClientBuilder, PutOptions};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let directory = std::env::args().nth(1).context("usage: secret-client DIRECTORY")?;
-    let http = reqwest::Client::builder().no_proxy().pool_max_idle_per_host(0);
-    let client = ClientBuilder::from_secret(directory)?.http(http).build()?;
+    let http = || reqwest::Client::builder().no_proxy().pool_max_idle_per_host(0);
+    let client = ClientBuilder::from_secret(directory)?.http(http).build()?.without_retries();
     for line in std::io::stdin().lines() {
         client.put("rust", line?, &PutOptions::default()).await?;
         let item = client.get("rust").await?.context("the record is missing")?;

@@ -9,6 +9,8 @@ use kvfleet_client::data::{
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
 
+use crate::held::Held;
+
 /// Arguments of a call. Each is removed when it is used, so that unsupported ones are detected.
 pub struct StepArgs(pub Map<String, Json>);
 
@@ -198,14 +200,21 @@ impl StepArgs {
         operation
     }
 
-    pub fn checks(&mut self) -> Vec<Check> {
+    pub fn checks(&mut self, held: &Held) -> Vec<Check> {
         let input: Vec<Map<String, Json>> = self.take("checks").unwrap_or_default();
-        let check = |mut input: StepArgs| match (input.key(), input.take("revision"), input.take("exists")) {
-            (key, Some(revision), None) => Check::revision(key, revision),
-            (key, None, Some(true)) => Check::exists(key),
-            (key, None, Some(false)) => Check::absent(key),
+        input.into_iter().map(|input| StepArgs(input).check(held)).collect()
+    }
+
+    fn check(mut self, held: &Held) -> Check {
+        if let Some(key) = self.take::<String>("lock") {
+            return held.guard(&key).condition();
+        }
+        match (self.key(), self.take("revision"), self.take("create_revision"), self.take("exists")) {
+            (key, Some(revision), None, None) => Check::revision(key, revision),
+            (key, None, Some(revision), None) => Check::create_revision(key, revision),
+            (key, None, None, Some(true)) => Check::exists(key),
+            (key, None, None, Some(false)) => Check::absent(key),
             other => panic!("no such check: {other:?}"),
-        };
-        input.into_iter().map(|input| check(StepArgs(input))).collect()
+        }
     }
 }

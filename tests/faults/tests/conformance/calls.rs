@@ -2,18 +2,19 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_client::data::{
-    AddOptions, Change, ChangedList, ChangesOptions, Client, DeleteOptions, Imported, NewToken, NewUser, OnConflict, Patched, Record,
-    Transaction, UserUpdate, Written,
+    AddOptions, Change, ChangedList, ChangesOptions, Client, DeleteOptions, Imported, LockGuard, NewToken, NewUser, OnConflict, Patched,
+    Record, Transaction, UserUpdate, Written,
 };
 use serde_json::{Value as Json, json};
 
 use crate::{
     arguments::StepArgs,
+    held::Held,
     runner::{Sessions, TIMEOUT},
 };
 
 /// Executes the call `name` and returns its response in the scenarios' JSON form.
-pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> {
+pub async fn call(client: &Client, name: &str, args: &mut StepArgs, held: &Held) -> Result<Json> {
     Ok(match name {
         "put" => {
             let key = args.key();
@@ -86,6 +87,13 @@ pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Js
         }
         "changes" => changes(client, args).await?,
         "watch" => watch(client, args).await?,
+        "mirror" => {
+            let state = held.next_state(client, args.text("prefix")).await?;
+            json!({"items": Vec::from_iter(state.records().map(record)), "revision": state.revision()})
+        }
+        "lock" => json!({"fencing_number": held.lock(client, args).await?.fencing_number()}),
+        "unlock" => unlock(&held.guard(&args.key())).await?,
+        "lock_and_unlock" => unlock(&*held.lock(client, args).await?).await?,
         "get_many" => {
             let keys = args.take::<Vec<String>>("keys").context("keys")?;
             let options = args.read();
@@ -97,10 +105,10 @@ pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Js
             json!({"items": records(&page.items), "prefixes": page.prefixes, "cursor": page.cursor, "revision": page.revision})
         }
         "count" => client.count(&args.scan()).await?.into(),
-        "batch" => json!(client.batch(&args.operations("operations")).await?),
+        "batch" => json!(client.batch_if(&args.checks(held), &args.operations("operations")).await?),
         "batch_of_each" => json!(client.batch_non_atomic(&args.operations("operations")).await?),
         "transaction" => {
-            let checks = args.checks();
+            let checks = args.checks(held);
             let then = args.operations("then");
             let otherwise = args.operations("otherwise");
             json!(client.transaction(&Transaction { checks, then, otherwise }).await?)
@@ -166,6 +174,13 @@ pub async fn login(client: &Client, args: &mut StepArgs, sessions: &mut Sessions
     Ok(Json::Null)
 }
 
+/// Returns whether the lock was still held.
+async fn unlock(guard: &LockGuard) -> Result<Json> {
+    let was_held = guard.is_held();
+    guard.release().await?;
+    Ok(was_held.into())
+}
+
 /// Imports the listed records, or those of an export.
 async fn import(client: &Client, args: &mut StepArgs) -> Result<Imported> {
     let mut import = client.import_records(match args.take::<String>("on_conflict").as_deref() {
@@ -229,7 +244,7 @@ async fn watch(client: &Client, args: &mut StepArgs) -> Result<Json> {
 
 fn change(change: &Change) -> Json {
     let item = change.item.as_ref().map(record);
-    json!({"kind": change.kind, "key": change.key, "revision": change.revision, "time": change.time, "item": item})
+    json!({"kind": change.kind, "key": change.key, "revision": change.revision, "time": change.time, "item": item, "value_omitted": change.value_omitted})
 }
 
 fn list_json(list: &ChangedList) -> Json {

@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::Code;
-use kvfleet_client::data::{Client, Error, LockGuard, LockLoss, LockOptions, PutOptions};
+use kvfleet_client::data::{Client, Error, LockGuard, LockLoss, LockOptions, Operation, PutOptions};
 use kvfleet_faults::harness;
 use kvfleet_harness::{cluster::Port, wait};
 use serde_json::{Value as Json, json};
@@ -36,10 +36,16 @@ async fn acquire(client: &Client, options: &LockOptions) -> Result<LockGuard> {
     Ok(timeout(TIMEOUT, client.lock("lock", options)).await??)
 }
 
-/// A proxy that loses the responses to as many PUT requests as `losses` says. The member executes them.
+/// A proxy that loses the responses to as many PUT and PATCH requests as `losses` says. The member executes them.
 struct LossyProxy {
     client: Client,
-    losses: Arc<AtomicUsize>,
+    counts: Arc<Counts>,
+}
+
+#[derive(Default)]
+struct Counts {
+    losses: AtomicUsize,
+    writes: AtomicUsize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,35 +60,39 @@ impl LossyProxy {
         let endpoint = format!("http://{}/api/v1/tenants/acme", listener.local_addr()?);
         let client = Client::new(&endpoint, &member.cluster.group.token("acme")?)?;
         let target = member.cluster.address(0, Port::Data);
-        let losses = Arc::new(AtomicUsize::new(1));
+        let counts = Arc::new(Counts::default());
+        counts.losses.store(1, SeqCst);
 
-        let shared = Arc::clone(&losses);
+        let shared = Arc::clone(&counts);
         tokio::spawn(async move {
             while let Ok((connection, _)) = listener.accept().await {
                 tokio::spawn(relay(connection, target, Arc::clone(&shared), loss));
             }
         });
-        Ok(LossyProxy { client, losses })
+        Ok(LossyProxy { client, counts })
     }
 }
 
-async fn relay(mut client: TcpStream, target: SocketAddr, losses: Arc<AtomicUsize>, loss: Loss) -> Result<()> {
+async fn relay(mut client: TcpStream, target: SocketAddr, counts: Arc<Counts>, loss: Loss) -> Result<()> {
     let mut member = TcpStream::connect(target).await?;
     let mut request = vec![0; 4_096];
     let mut response = vec![0; 4_096];
-    let mut is_put = false;
+    let mut is_write = false;
     loop {
         tokio::select! {
             length = client.read(&mut request) => {
                 let bytes = &request[..length?];
                 ensure!(!bytes.is_empty(), "the client has closed the connection");
-                is_put |= bytes.starts_with(b"PUT ");
+                if bytes.starts_with(b"PUT ") || bytes.starts_with(b"PATCH ") {
+                    is_write = true;
+                    counts.writes.fetch_add(1, SeqCst);
+                }
                 member.write_all(bytes).await?;
             }
             length = member.read(&mut response) => {
                 let bytes = &response[..length?];
                 ensure!(!bytes.is_empty(), "the member has closed the connection");
-                if std::mem::take(&mut is_put) && losses.try_update(SeqCst, SeqCst, |left| left.checked_sub(1)).is_ok() {
+                if std::mem::take(&mut is_write) && counts.losses.try_update(SeqCst, SeqCst, |left| left.checked_sub(1)).is_ok() {
                     break;
                 }
                 client.write_all(bytes).await?;
@@ -100,7 +110,7 @@ async fn relay(mut client: TcpStream, target: SocketAddr, losses: Arc<AtomicUsiz
 fn lock_has_one_holder_and_rising_fencing_numbers() {
     harness::run(async {
         let member = Member::start(Route::Direct)?;
-        let client = member.client("acme").await?.with_retries(TIMEOUT);
+        let client = member.client("acme").await?;
         let first = acquire(&client, &lasting("ann")).await?;
         let item = client.get("lock").await?.context("the record")?;
         let stored: Json = serde_json::from_slice(&item.value)?;
@@ -136,15 +146,17 @@ fn lock_has_one_holder_and_rising_fencing_numbers() {
 fn replaced_lock_is_lost_and_its_release_keeps_the_new_record() {
     harness::run(async {
         let member = Member::start(Route::Direct)?;
-        let client = member.client("acme").await?.with_retries(TIMEOUT);
-        let first = acquire(&client, &lasting("ann")).await?;
+        let client = member.client("acme").await?;
+        // A holder notices the removal at its next renewal.
+        let options = LockOptions::default().with_ttl(Duration::from_secs(6));
+        let first = acquire(&client, &options).await?;
         client.delete("lock").await?;
-        let second = acquire(&client, &lasting("ann")).await?;
+        let second = acquire(&client, &options).await?;
         assert_eq!(timeout(TIMEOUT, first.lost()).await?, LockLoss::Removed);
 
         first.release().await?;
         first.release().await?;
-        assert_eq!(client.get("lock").await?.map(|item| item.revision), Some(second.fencing_number()));
+        client.batch_if(&[second.condition()], &[Operation::delete("absent")]).await?;
         ensure!(second.is_held() && !first.is_held());
 
         client.put("lock", "another format", &PutOptions::default()).await?;
@@ -158,7 +170,7 @@ fn replaced_lock_is_lost_and_its_release_keeps_the_new_record() {
 fn lock_is_lost_while_its_renewal_hangs_and_a_dropped_guard_expires() {
     harness::run(async {
         let mut member = Member::start(Route::Direct)?;
-        let client = member.client("acme").await?.with_retries(TIMEOUT);
+        let client = member.client("acme").await?;
         let guard = acquire(&client, &brief()).await?;
         member.cluster.member(0).signal("STOP")?;
         let loss = timeout(TIMEOUT, guard.lost()).await;
@@ -176,11 +188,11 @@ fn lock_is_lost_while_its_renewal_hangs_and_a_dropped_guard_expires() {
 fn lock_is_renewed_despite_lost_responses() {
     harness::run(async {
         let member = Member::start(Route::Direct)?;
-        let client = member.client("acme").await?.with_retries(TIMEOUT);
+        let client = member.client("acme").await?;
         client.get("lock").await?;
         let proxy = LossyProxy::start(&member, Loss::Close).await?;
         let guard = acquire(&proxy.client, &LockOptions::default().with_ttl(Duration::from_secs(6))).await?;
-        assert_eq!(proxy.losses.swap(1, SeqCst), 0);
+        assert_eq!(proxy.counts.losses.swap(1, SeqCst), 0);
 
         // The first renewal loses its response and is repeated. Two more renewals then outlast the deadline of the acquisition.
         let mut watch = client.watch("lock");
@@ -188,7 +200,7 @@ fn lock_is_renewed_despite_lost_responses() {
         while revision < guard.fencing_number() + 4 {
             revision = timeout(TIMEOUT, watch.next()).await??.record.context("the record")?.revision;
         }
-        ensure!(guard.is_held() && proxy.losses.load(SeqCst) == 0);
+        ensure!(guard.is_held() && proxy.counts.losses.load(SeqCst) == 0);
 
         guard.release().await?;
         assert_eq!(client.get("lock").await?, None);
@@ -200,7 +212,7 @@ fn lock_is_renewed_despite_lost_responses() {
 fn cancelled_acquisition_removes_its_record() {
     harness::run(async {
         let member = Member::start(Route::Direct)?;
-        let client = member.client("acme").await?.with_retries(TIMEOUT);
+        let client = member.client("acme").await?;
         let proxy = LossyProxy::start(&member, Loss::Hang).await?;
         let options = lasting("ann");
 
@@ -217,6 +229,46 @@ fn cancelled_acquisition_removes_its_record() {
         drop(acquisition);
 
         acquire(&client, &lasting("bob")).await?.release().await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn waiters_of_one_client_take_turns_without_competing() {
+    const WAITERS: usize = 20;
+    harness::run(async {
+        let member = Member::start(Route::Direct)?;
+        member.client("acme").await?.get("lock").await?;
+        let proxy = LossyProxy::start(&member, Loss::Close).await?;
+        let take_turn = async |_| anyhow::Ok(acquire(&proxy.client, &lasting("ann")).await?.release().await?);
+        futures::future::try_join_all((0..WAITERS).map(take_turn)).await?;
+
+        // Each waiter finds the lock taken at most once.
+        let writes = proxy.counts.writes.load(SeqCst);
+        assert!(writes <= 2 * WAITERS, "{writes} writes");
+        Ok(())
+    });
+}
+
+#[test]
+fn lock_waits_for_room_in_the_key_quota() {
+    harness::run(async {
+        let member = Member::start(Route::Direct)?;
+        let client = member.client("small").await?;
+        for number in 0..3 {
+            client.put(&number.to_string(), "", &PutOptions::default()).await?;
+        }
+        let refused = client.try_lock("lock", &brief()).await;
+        ensure!(matches!(refused, Err(Error::Refused(problem)) if problem.code == Code::KeyCountExceeded));
+
+        let options = lasting("ann");
+        let mut waiting = Box::pin(acquire(&client, &options));
+        ensure!(
+            timeout(Duration::from_millis(500), &mut waiting).await.is_err(),
+            "the lock has given up"
+        );
+        client.delete("0").await?;
+        ensure!(waiting.await?.is_held());
         Ok(())
     });
 }

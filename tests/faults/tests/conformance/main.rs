@@ -8,6 +8,8 @@
 
 mod arguments;
 mod calls;
+mod fault_proxy;
+mod held;
 mod locks;
 mod results;
 mod runner;
@@ -32,8 +34,8 @@ mod tour;
 fn tour_runs_and_a_read_with_retries_survives_a_restart() {
     harness::run(async {
         let mut member = Member::start(Route::Direct)?;
-        let no_retries = member.client("acme").await?;
-        let client = no_retries.clone().with_retries(TIMEOUT);
+        let client = member.client("acme").await?;
+        let no_retries = client.clone().without_retries();
         tour::tour(&client).await?;
         assert_eq!(client.usage().await?.keys.used, 0, "the tour deletes its records");
 
@@ -78,18 +80,11 @@ fn an_unknown_code_keeps_its_status_text_and_retry_after() {
         let member = Member::start(Route::LaterServer(&["--new-codes"]))?;
 
         let batch = [Operation::put("a", "1"), Operation::create("a", "2")];
-        let result = member
-            .client("acme")
-            .await?
-            .with_retries(TIMEOUT)
-            .batch_non_atomic(&batch)
-            .await?
-            .results
-            .remove(1);
+        let result = member.client("acme").await?.batch_non_atomic(&batch).await?.results.remove(1);
         assert_eq!((result.status, result.code), (409, Some(Code::Internal)));
         assert!(result.detail.unwrap().ends_with("(new-key-exists)"));
 
-        let slow = member.client("slow").await?;
+        let slow = member.client("slow").await?.without_retries();
         let error = wait::until(TIMEOUT, async || match slow.usage().await {
             Err(Error::Refused(problem)) if problem.status == 429 => Ok(Error::Refused(problem)),
             other => bail!("{other:?}"),
@@ -125,7 +120,7 @@ fn feeds_over_tls_lose_and_repeat_nothing_across_20_renewals() {
         let from_file = Client::builder(&endpoint).ca_file(&ca).token_file(&token_file).build()?;
         wait::until(TIMEOUT, async || Ok(from_file.whoami().await?)).await?;
         admin.register_user(&NewUser::new("ada", PASSWORD, Permissions::admin())).await?;
-        let session = from_file.clone().with_retries(TIMEOUT).login("ada", PASSWORD).await?;
+        let session = from_file.login("ada", PASSWORD).await?;
 
         let since = Some(admin.put("start", "", &PutOptions::default()).await?.revision);
         let (sender, mut seen) = tokio::sync::mpsc::channel(64);

@@ -22,11 +22,13 @@ use serde_json::{Value as Json, json};
 use crate::{
     arguments::StepArgs,
     calls::{call, login},
+    fault_proxy::FaultProxy,
+    held::Held,
 };
 
 /// Timeout for the member to form its group, and for a request including its retries.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
-const SCENARIOS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/conformance");
+pub const SCENARIOS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/conformance");
 
 #[derive(Clone, Copy, Debug)]
 pub enum Route {
@@ -48,9 +50,11 @@ pub fn run_scenarios(route: Route) {
         let mut count = 0;
         for file in files {
             let parsed: Vec<Json> = serde_yaml::from_str(&fs::read_to_string(&file)?).with_context(|| file.display().to_string())?;
-            for scenario in parsed {
+            // A scenario with client settings has its own proxy, so it runs only once.
+            let is_selected = |scenario: &Json| matches!(route, Route::Direct) || scenario.get("client").is_none();
+            for scenario in parsed.into_iter().filter(is_selected) {
                 let label = format!("{}: {}", file.display(), scenario["scenario"]);
-                member.run_scenario(&scenario).await.with_context(|| label)?;
+                Box::pin(member.run_scenario(&scenario)).await.with_context(|| label)?;
                 count += 1;
             }
         }
@@ -130,16 +134,33 @@ impl Member {
             Some(grant) => wait::until(TIMEOUT, async || self.cluster.group.token(&format!("{tenant}.{grant}"))).await?,
             None => credential["token"].as_str().context("a grant, a token or a session")?.to_owned(),
         };
-        Ok(Client::new(&self.endpoint(tenant), &token)?.with_retries(TIMEOUT))
+        Ok(Client::new(&self.endpoint(tenant), &token)?)
     }
 
     async fn run_scenario(&self, scenario: &Json) -> Result<()> {
         let tenant = scenario["tenant"].as_str().unwrap_or("acme");
-        let client = self.client(tenant).await?.with_retries(TIMEOUT);
+        let mut client = self.client(tenant).await?;
         clear(&client).await?;
+        let mut proxy = None;
+        if let Some(settings) = scenario.get("client") {
+            let proxy = proxy.insert(FaultProxy::start(&self.cluster)?);
+            client = proxy.client(tenant, &self.cluster.group.token(tenant)?, settings)?;
+        }
+
+        let held = Held::default();
         let mut variables = BTreeMap::new();
         let mut sessions = Sessions::new();
         for (number, step) in scenario["steps"].as_array().context("steps")?.iter().enumerate() {
+            if step["call"] == "fault" {
+                let name = step["with"]["name"].as_str().context("a fault")?;
+                proxy.as_ref().context("a scenario with `client`")?.set_fault(name).await?;
+                continue;
+            }
+            if step.get("copies").is_some() {
+                run_copies(&client, step, &held).await.with_context(|| format!("step {number}"))?;
+                continue;
+            }
+
             let step = substitute(step, &variables);
             let deadline = Instant::now() + Duration::from_secs(step["within"].as_u64().unwrap_or(0));
             let default = || scenario.get("as").map(|credential| substitute(credential, &variables));
@@ -147,7 +168,7 @@ impl Member {
                 Some(credential) => self.client_as(tenant, &credential, &sessions).await?,
                 None => client.clone(),
             };
-            while let Err(error) = run_step(&client, &step, &mut variables, &mut sessions).await {
+            while let Err(error) = run_step(&client, &step, &mut variables, &mut sessions, &held).await {
                 if Instant::now() >= deadline {
                     return Err(error.context(format!("step {number}, {}", step["call"])));
                 }
@@ -191,8 +212,35 @@ fn substitute(input: &Json, variables: &BTreeMap<String, Json>) -> Json {
     }
 }
 
+/// Executes a step's call several times at once. With `start_within` or `cancel_within`, the calls may fail.
+async fn run_copies(client: &Client, step: &Json, held: &Held) -> Result<()> {
+    let copies = step["copies"].as_u64().context("a number of copies")?;
+    let run = async |copy: u64| {
+        let offset = |name: &str| Some(Duration::from_secs_f64(step[name].as_f64()? * copy as f64 / copies as f64));
+        let start = offset("start_within");
+        let cancel = offset("cancel_within");
+        let variables = BTreeMap::from([("copy".to_owned(), copy.to_string().into())]);
+        let mut args = StepArgs(serde_json::from_value(substitute(&step["with"], &variables))?);
+
+        tokio::time::sleep(start.unwrap_or_default()).await;
+        let call = Box::pin(call(client, step["call"].as_str().context("a call")?, &mut args, held));
+        let result = tokio::time::timeout(cancel.unwrap_or(TIMEOUT), call).await;
+        if start.or(cancel).is_none() {
+            result??;
+        }
+        anyhow::Ok(())
+    };
+    futures::future::try_join_all((0..copies).map(run)).await.map(drop)
+}
+
 /// Executes a step's call and checks its response.
-async fn run_step(client: &Client, step: &Json, variables: &mut BTreeMap<String, Json>, sessions: &mut Sessions) -> Result<()> {
+async fn run_step(
+    client: &Client,
+    step: &Json,
+    variables: &mut BTreeMap<String, Json>,
+    sessions: &mut Sessions,
+    held: &Held,
+) -> Result<()> {
     let step = step.as_object().context("a step")?;
     let unknown = step
         .keys()
@@ -203,7 +251,7 @@ async fn run_step(client: &Client, step: &Json, variables: &mut BTreeMap<String,
     let client = keyed.as_ref().unwrap_or(client);
     let response = match step["call"].as_str().context("a call")? {
         "login" => login(client, &mut args, sessions).await,
-        name => call(client, name, &mut args).await,
+        name => call(client, name, &mut args, held).await,
     };
     assert!(args.0.is_empty(), "the Rust client does not take {:?}", args.0);
     let response = match (response, step.get("fails")) {

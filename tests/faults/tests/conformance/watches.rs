@@ -1,6 +1,6 @@
 //! Tests of the Rust client's watch of one key.
 
-use std::{fs, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
 use anyhow::{Result, ensure};
 use kvfleet_api::Code;
@@ -21,8 +21,8 @@ async fn next_value(watch: &mut KeyWatch) -> Result<Option<String>> {
 fn watch_delivers_every_state_with_its_value() {
     harness::run(async {
         let member = Member::start(Route::Direct)?;
-        let client = member.client("acme").await?.with_retries(TIMEOUT);
-        let neighbour = member.client("team").await?.with_retries(TIMEOUT);
+        let client = member.client("acme").await?;
+        let neighbour = member.client("team").await?;
         let plain = PutOptions::default();
         let mut watch = client.watch("port");
         assert_eq!(next_value(&mut watch).await?, None);
@@ -53,7 +53,7 @@ fn watch_delivers_every_state_with_its_value() {
 fn watch_reports_an_outage_and_recovers_from_lost_history() {
     harness::run(async {
         let mut member = Member::start(Route::Direct)?;
-        let client = member.client("acme").await?.with_retries(TIMEOUT);
+        let client = member.client("acme").await?;
         let plain = PutOptions::default();
         let since = Some(client.put("same", "1", &plain).await?.revision);
         client.put("changed", "1", &plain).await?;
@@ -85,6 +85,40 @@ fn watch_reports_an_outage_and_recovers_from_lost_history() {
         );
         client.put("same", "2", &plain).await?;
         assert_eq!(next_value(&mut same).await?.unwrap(), "2");
+        Ok(())
+    });
+}
+
+#[test]
+fn watch_and_mirror_follow_a_store_that_goes_back_to_an_older_volume() {
+    harness::run(async {
+        let mut member = Member::start(Route::Direct)?;
+        let client = member.client("acme").await?;
+        let plain = PutOptions::default();
+        client.put("port", "old", &plain).await?;
+        let data = member.cluster.member(0).data.clone();
+        let older = member.cluster.path("older");
+        member.cluster.member(0).terminate()?;
+        ensure!(Command::new("cp").arg("-a").args([&data, &older]).status()?.success());
+        member.cluster.start_member(0)?;
+
+        let mut watch = client.watch("port");
+        let mut mirror = client.mirror("port").await?;
+        assert_eq!(next_value(&mut watch).await?.unwrap(), "old");
+        let lost = client.put("port", "lost", &plain).await?.revision;
+        assert_eq!(next_value(&mut watch).await?.unwrap(), "lost");
+        let lost_state = timeout(TIMEOUT, mirror.next()).await??;
+
+        member.cluster.member(0).kill()?;
+        fs::remove_dir_all(&data)?;
+        fs::rename(&older, &data)?;
+        member.cluster.start_member(0)?;
+        // The store passes the watch's revision again, so its cursor looks valid.
+        while client.put("other", "", &plain).await?.revision <= lost {}
+        assert_eq!(next_value(&mut watch).await?.unwrap(), "old");
+        for (state, expected) in [(timeout(TIMEOUT, mirror.next()).await??, "old"), (lost_state, "lost")] {
+            assert_eq!(state.get("port").unwrap().value.as_ref().unwrap(), expected);
+        }
         Ok(())
     });
 }

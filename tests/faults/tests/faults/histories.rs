@@ -6,14 +6,15 @@ use std::{
 };
 
 use anyhow::Result;
+use kvfleet_client::data::Client;
 use kvfleet_faults::{
-    fault_cluster::{Disks, FaultCluster, FaultSpec},
+    fault_cluster::{Disks, FaultCluster, FaultSpec, TENANT},
     harness,
-    history::{Load, Recorder, Workload},
+    history::{Load, OpResult, Recorder, Workload},
     nemesis::Fault,
     rng::{self, SeededRng},
 };
-use kvfleet_harness::cases;
+use kvfleet_harness::{cases, cluster::Port};
 
 #[test]
 fn every_history_under_mixed_faults_is_linearizable() {
@@ -54,6 +55,40 @@ async fn run_history(cluster: &mut FaultCluster, seed: u64, injected: &mut BTree
     load.stop().await?;
     harness::verify(cluster, &prefix, &recorder, &format!("history {seed}, {faults} faults")).await;
     Ok(())
+}
+
+/// A retry that applied its write again would undo a later write, or fail on its own condition.
+#[test]
+fn default_clients_survive_kills_and_apply_each_write_once() {
+    let seed = rng::seed();
+    println!("kills: KVFLEET_SEED={seed}");
+    harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
+        let mut rng = SeededRng::new(seed);
+        let recorder = Recorder::default();
+        let token = cluster.group.token(TENANT)?;
+        let endpoint = |member: usize| format!("http://{}/api/v1/tenants/{TENANT}", cluster.address(member % 3, Port::Data));
+        let connect = |first| {
+            Ok(Client::builder_with_endpoints((first..first + 3).map(endpoint))
+                .token(&*token)
+                .build()?)
+        };
+        let mut load = Load::start_with(connect, &Workload::mixed("retries"), &rng.fork(0), &recorder)?;
+        for _ in 0..cases::by_size(2, 10) {
+            load.wait_for(300).await?;
+            Fault::KillLeader.inject(cluster, &mut rng).await?;
+            cluster.wait_all_ready().await?;
+        }
+        load.stop().await?;
+
+        let history = recorder.history();
+        let failed = history
+            .records
+            .iter()
+            .find(|record| matches!(record.result, OpResult::NotApplied | OpResult::Unknown));
+        assert!(failed.is_none(), "{failed:?}");
+        harness::verify(cluster, "retries", &recorder, "kills with retries").await;
+        Ok(())
+    });
 }
 
 /// Isolates one member for a long time. The majority must keep serving, and all members must converge after the partition heals.

@@ -5,6 +5,7 @@ use std::{future::pending, sync::Arc, time::Duration};
 use kvfleet_api::error::Outcome;
 use tokio::{
     runtime::Handle,
+    task::JoinHandle,
     time::{Instant, sleep_until},
 };
 
@@ -12,9 +13,7 @@ use super::{
     guard::{Lease, LockGuard},
     record::{LockRecord, StoredRecord, is_conflict, is_retryable},
 };
-use crate::data::error::Error;
-use crate::data::outage::Outage;
-use crate::data::scan::Record;
+use crate::data::{error::Error, outage::Outage, scan::Record};
 
 pub(super) enum Attempt {
     Acquired(LockGuard),
@@ -27,23 +26,30 @@ pub(super) struct Acquisition {
     record: Arc<LockRecord>,
     /// The time at which the earliest write was sent that may have taken effect, or may still do so.
     first_sent: Option<Instant>,
+    /// The write in progress. It runs in a task, so that it can finish after a cancellation.
+    writing: Option<JoinHandle<Result<u64, Error>>>,
 }
 
 impl Acquisition {
     pub(super) fn new(record: Arc<LockRecord>) -> Self {
-        Acquisition { record, first_sent: None }
+        Acquisition {
+            record,
+            first_sent: None,
+            writing: None,
+        }
     }
 
     /// Writes the record until it is ours, or until a read finds another holder.
     pub(super) async fn attempt(&mut self) -> Result<Attempt, Error> {
         let mut outage = Outage::default();
-        let mut revision = 0;
+        // The last known write of our record.
+        let mut own = None;
         loop {
-            let error = match self.write(revision).await {
+            let error = match self.write(own).await {
                 Ok(lease) if lease.is_valid(self.record.ttl) => return Ok(self.hold(lease)),
                 Ok(lease) => {
                     // The response came too late to use the lock, so renew it first.
-                    revision = lease.revision;
+                    own = Some(lease);
                     outage.wait(Error::BrokenOff).await?;
                     continue;
                 }
@@ -54,14 +60,17 @@ impl Acquisition {
             match self.record.read().await {
                 Ok(Some(stored)) if !self.record.owns(&stored) => return Ok(Attempt::Taken(stored)),
                 Ok(Some(stored)) => {
-                    revision = stored.revision;
-                    let lease = self.first_sent.map(|sent| Lease { revision, sent });
-                    if let Some(lease) = lease.filter(|lease| lease.is_valid(self.record.ttl)) {
+                    own = self.first_sent.map(|sent| Lease {
+                        revision: stored.revision,
+                        create_revision: stored.create_revision,
+                        sent,
+                    });
+                    if let Some(lease) = own.filter(|lease| lease.is_valid(self.record.ttl)) {
                         return Ok(self.hold(lease));
                     }
                 }
                 Ok(None) => {
-                    revision = 0;
+                    own = None;
                     if is_conflict(&error) {
                         // The holder has just released the lock, which is no failure.
                         outage.end();
@@ -77,16 +86,24 @@ impl Acquisition {
         }
     }
 
-    async fn write(&mut self, revision: u64) -> Result<Lease, Error> {
+    /// Creates the record, or replaces our own.
+    async fn write(&mut self, own: Option<Lease>) -> Result<Lease, Error> {
         let sent = Instant::now();
         let earlier = self.first_sent;
         self.first_sent = earlier.or(Some(sent));
 
-        let result = self.record.write(revision).await;
+        let record = Arc::clone(&self.record);
+        let write = tokio::spawn(async move { record.write(own.map_or(0, |own| own.revision)).await });
+        let result = self.writing.insert(write).await.unwrap_or(Err(Error::BrokenOff));
+        self.writing = None;
         if result.as_ref().is_err_and(|error| error.outcome() == Outcome::NotApplied) {
             self.first_sent = earlier;
         }
-        result.map(|revision| Lease { revision, sent })
+        result.map(|revision| Lease {
+            revision,
+            create_revision: own.map_or(revision, |own| own.create_revision),
+            sent,
+        })
     }
 
     fn hold(&mut self, lease: Lease) -> Attempt {
@@ -124,7 +141,12 @@ impl Drop for Acquisition {
         let Ok(runtime) = Handle::try_current() else { return };
 
         let record = Arc::clone(&self.record);
+        let writing = self.writing.take();
         runtime.spawn(async move {
+            if let Some(write) = writing {
+                // The first removal frees the lock early if only the write's response is late. The second one follows the write.
+                let _ = tokio::join!(write, Box::pin(record.remove()));
+            }
             if let Err(error) = record.remove().await {
                 tracing::warn!(key = ?record.key, %error, "cannot remove the record of a cancelled lock; it expires after its TTL");
             }

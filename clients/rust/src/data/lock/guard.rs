@@ -1,16 +1,15 @@
 //! A held lock: renews its record, and reports its loss.
 
-use std::{future::pending, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use tokio::{
     sync::watch,
     task::JoinHandle,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep_until},
 };
 
 use super::record::{LockRecord, is_conflict};
-use crate::data::backoff::Backoff;
-use crate::data::error::Error;
+use crate::data::{backoff::Backoff, error::Error, operation::Check};
 
 /// The reason why a lock is no longer held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +18,7 @@ pub enum LockLoss {
     /// No renewal succeeded within 80% of the TTL, so the record may expire soon.
     #[error("the lock was not renewed in time")]
     NotRenewed,
-    /// The record is gone, or has another holder.
+    /// A renewal has found the record gone, or with another holder.
     #[error("the lock's record was removed or replaced")]
     Removed,
     /// [`LockGuard::release`] was called.
@@ -31,6 +30,7 @@ pub enum LockLoss {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lease {
     pub(super) revision: u64,
+    pub(super) create_revision: u64,
     /// The time at which the write was sent. The server starts the TTL later than that.
     pub(super) sent: Instant,
 }
@@ -114,7 +114,7 @@ impl LockGuard {
         LockGuard {
             task: tokio::spawn(maintain(Arc::clone(&record), lease, status.clone())),
             record,
-            fencing_number: lease.revision,
+            fencing_number: lease.create_revision,
             status,
         }
     }
@@ -123,6 +123,14 @@ impl LockGuard {
     /// reject a number below the highest that it has seen. Nothing else stops a holder that is paused right after a check.
     pub fn fencing_number(&self) -> u64 {
         self.fencing_number
+    }
+
+    /// Returns a condition that holds only while the store has this holder's record. Pass it to [`Client::batch_if`] or in a transaction,
+    /// and the store rejects the write once the lock may have another holder.
+    ///
+    /// [`Client::batch_if`]: crate::data::Client::batch_if
+    pub fn condition(&self) -> Check {
+        Check::create_revision(&self.record.key, self.fencing_number)
     }
 
     /// Whether the lock is still held. It compares the monotonic clock, so it is also right immediately after a pause. A lost lock never
@@ -137,14 +145,17 @@ impl LockGuard {
         self.status.lost().await
     }
 
-    /// Stops the renewal, and deletes the record unless it has another holder. May be called again, and after a loss.
+    /// Stops the renewal, and deletes the record unless it has another holder. May be called again, and after a loss. If the future is
+    /// dropped, the deletion continues in the background.
     ///
     /// # Errors
     /// The last error if the server is unreachable for one TTL, or [`Error::Refused`] if a retry cannot help. The record then expires.
     pub async fn release(&self) -> Result<(), Error> {
         self.status.lose(LockLoss::Released);
         self.task.abort();
-        self.record.remove().await
+        let record = Arc::clone(&self.record);
+        let removal = tokio::spawn(async move { record.remove().await });
+        removal.await.unwrap_or(Err(Error::BrokenOff))
     }
 }
 
@@ -154,21 +165,20 @@ impl Drop for LockGuard {
     }
 }
 
-/// Renews and watches the record until the lock is lost.
+/// Renews the record until the lock is lost.
 async fn maintain(record: Arc<LockRecord>, lease: Lease, status: SharedStatus) {
     tokio::select! {
         // After a pause, a lost lock must not send the renewal that is due.
         biased;
         _ = status.lost() => {}
         () = Box::pin(renew_until_removed(&record, lease, &status)) => status.lose(LockLoss::Removed),
-        () = Box::pin(watch_until_removed(&record)) => status.lose(LockLoss::Removed),
     }
 }
 
 async fn renew_until_removed(record: &LockRecord, mut lease: Lease, status: &SharedStatus) {
     loop {
         sleep_until(lease.sent + record.ttl / 3).await;
-        let Some(renewed) = renew(record, lease.revision).await else {
+        let Some(renewed) = renew(record, lease).await else {
             return;
         };
         lease = renewed;
@@ -176,41 +186,20 @@ async fn renew_until_removed(record: &LockRecord, mut lease: Lease, status: &Sha
     }
 }
 
-/// Writes the record until a write is acknowledged. Returns `None` if the record is no longer ours.
-async fn renew(record: &LockRecord, mut revision: u64) -> Option<Lease> {
-    // Leaves time for another attempt if a connection hangs.
-    let request_timeout = record.ttl / 4;
+/// Renews the record until a renewal is acknowledged. Returns `None` if the record is no longer ours.
+async fn renew(record: &LockRecord, mut lease: Lease) -> Option<Lease> {
     let mut backoff = Backoff::new(Duration::MAX);
     loop {
         let sent = Instant::now();
-        match timeout(request_timeout, record.write(revision))
-            .await
-            .unwrap_or(Err(Error::BrokenOff))
-        {
-            Ok(revision) => return Some(Lease { revision, sent }),
-            Err(error) if is_conflict(&error) => {}
+        match record.renew(lease.revision).await {
+            Ok(revision) => return Some(Lease { revision, sent, ..lease }),
+            // The revision differs after a renewal whose response was lost, and after a restore. A read does not extend the deadline.
+            Err(error) if is_conflict(&error) => match record.read_for_renewal().await {
+                Ok(stored) => lease.revision = stored.filter(|stored| record.owns(stored))?.revision,
+                Err(error) => tracing::warn!(key = ?record.key, %error, "cannot read the lock"),
+            },
             Err(error) => tracing::warn!(key = ?record.key, %error, "cannot renew the lock"),
         }
-
-        // The revision differs after a write whose response was lost, and after a restore. A read does not extend the deadline.
-        match timeout(request_timeout, record.read()).await.unwrap_or(Err(Error::BrokenOff)) {
-            Ok(stored) => revision = stored.filter(|stored| record.owns(stored))?.revision,
-            Err(error) => tracing::warn!(key = ?record.key, %error, "cannot read the lock"),
-        }
         backoff.wait().await;
-    }
-}
-
-async fn watch_until_removed(record: &LockRecord) {
-    let mut watch = record.watch().with_outage_timeout(Duration::MAX);
-    loop {
-        match watch.next().await {
-            Ok(state) if state.record.as_ref().is_some_and(|watched| record.owns_watched(watched)) => {}
-            Ok(_) => return,
-            Err(error) => {
-                tracing::warn!(key = ?record.key, %error, "cannot watch the lock; only a renewal detects its removal");
-                return pending().await;
-            }
-        }
     }
 }

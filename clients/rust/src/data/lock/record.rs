@@ -6,25 +6,26 @@ use kvfleet_api::{Code, error::Outcome};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
-use crate::data::error::Error;
-use crate::data::options::{GetOptions, PutOptions, with_condition};
-use crate::data::outage::Outage;
-use crate::data::scan::Record;
-use crate::data::watch::KeyWatch;
 use crate::data::{
-    client::{Client, random_key},
+    client::Client,
+    error::Error,
+    headers::response_revision,
+    options::{GetOptions, PutOptions, format_millis, with_condition},
+    outage::Outage,
     retry::Effect,
+    route::Pool,
+    scan::Record,
+    slots::random_key,
+    watch::KeyWatch,
 };
-
-/// The server's default request timeout plus a margin for the round trip.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The record of one acquisition, which its random id identifies.
 #[derive(Debug)]
 pub(super) struct LockRecord {
     client: Client,
+    /// The client for renewals, which has its own connections.
+    renewer: Client,
     pub(super) key: String,
     pub(super) ttl: Duration,
     id: String,
@@ -35,6 +36,7 @@ pub(super) struct LockRecord {
 #[derive(Debug, Deserialize)]
 pub(super) struct StoredRecord {
     pub(super) revision: u64,
+    pub(super) create_revision: u64,
     /// The time until it expires, rounded up.
     pub(super) ttl_seconds: Option<u64>,
     #[serde(default)]
@@ -49,8 +51,13 @@ struct ReadResponse {
 impl LockRecord {
     pub(super) fn new(client: &Client, key: &str, holder: &str, ttl: Duration) -> Arc<Self> {
         let id = random_key();
+        let client = client.for_own_retries();
+        // Leaves time for another attempt if a connection hangs.
+        let mut renewer = client.clone().with_attempt_timeout(client.attempt_timeout.min(ttl / 4));
+        renewer.pool = Pool::Renewals;
         Arc::new(LockRecord {
-            client: client.without_retries(),
+            client,
+            renewer,
             key: key.to_owned(),
             ttl,
             body: json!({"holder": holder, "id": id}).to_string(),
@@ -67,17 +74,33 @@ impl LockRecord {
             if_revision: Some(revision),
             ..PutOptions::default()
         };
-        let written = bounded(self.client.put(&self.key, self.body.clone(), &options)).await?;
+        let written = self.client.put(&self.key, self.body.clone(), &options).await?;
         Ok(written.revision)
+    }
+
+    /// Restarts the TTL if the key has `revision`, and returns the new revision. A request of exactly this form has its own allowance in
+    /// the tenant's rate limit.
+    pub(super) async fn renew(&self, revision: u64) -> Result<u64, Error> {
+        let request = self.renewer.key_request(Method::PATCH, "keys", &self.key);
+        let request = with_condition(request.query(&[("ttl", format_millis(self.ttl))]), Some(revision));
+        response_revision(&self.renewer.send(Effect::Write, request).await?)
     }
 
     /// Reads the key linearizably.
     pub(super) async fn read(&self) -> Result<Option<StoredRecord>, Error> {
+        self.read_with(&self.client).await
+    }
+
+    /// Like [`LockRecord::read`], with the connections and the timeout of a renewal.
+    pub(super) async fn read_for_renewal(&self) -> Result<Option<StoredRecord>, Error> {
+        self.read_with(&self.renewer).await
+    }
+
+    async fn read_with(&self, client: &Client) -> Result<Option<StoredRecord>, Error> {
         // The options make the read linearizable, whatever the tenant's default is.
-        let request = self.client.request(Method::POST, "batch/get").query(&GetOptions::default().query());
-        let request = request.json(&json!({"keys": [self.key]}));
-        let read = async { Ok(self.client.send(Effect::Read, request).await?.json::<ReadResponse>().await?) };
-        Ok(bounded(read).await?.items.pop())
+        let request = client.request(Method::POST, "batch/get").query(&GetOptions::default().query());
+        let mut response: ReadResponse = client.read(request.json(&json!({"keys": [self.key]}))).await?;
+        Ok(response.items.pop())
     }
 
     pub(super) fn watch(&self) -> KeyWatch {
@@ -102,7 +125,7 @@ impl LockRecord {
 
         // The record may expire after the read, and another client may acquire the lock.
         let request = with_condition(self.client.key_request(Method::DELETE, "keys", &self.key), Some(stored.revision));
-        bounded(self.client.send(Effect::Write, request)).await?;
+        self.client.send(Effect::Write, request).await?;
         Ok(())
     }
 
@@ -120,16 +143,12 @@ impl LockRecord {
     }
 }
 
-/// Whether a write failed because the key has another revision.
+/// Whether a write failed because the key has another revision, or is absent.
 pub(super) fn is_conflict(error: &Error) -> bool {
-    matches!(error, Error::Refused(problem) if problem.code == Code::PreconditionFailed)
+    error.has_code(Code::PreconditionFailed) || error.has_code(Code::KeyNotFound)
 }
 
 /// Whether to repeat a request. Every write has a condition, so a repetition is safe.
 pub(super) fn is_retryable(error: &Error) -> bool {
     error.is_transient() || error.outcome() == Outcome::Unknown
-}
-
-async fn bounded<T>(request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    timeout(REQUEST_TIMEOUT, request).await.unwrap_or(Err(Error::BrokenOff))
 }

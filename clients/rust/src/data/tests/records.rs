@@ -21,7 +21,7 @@ async fn read_without_record_revision_fails() {
     for header in ["kv-revision: 9", r#"etag: "5f3a-1c""#, r#"etag: "6-17""#, r#"etag: "0""#] {
         let server = Server::start([response(200, &[header], "one")]).await;
         let read = server.client().get("a").await;
-        assert!(matches!(read, Err(Error::Unexpected { .. })), "{header}: {read:?}");
+        assert!(matches!(read, Err(Error::Read(_))), "{header}: {read:?}");
     }
 }
 

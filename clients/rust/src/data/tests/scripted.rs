@@ -49,6 +49,10 @@ impl Server {
     }
 
     pub fn client(&self) -> Client {
+        self.retrying_client().without_retries()
+    }
+
+    pub fn retrying_client(&self) -> Client {
         Client::new(&self.endpoint, "t").unwrap()
     }
 

@@ -69,7 +69,7 @@ fn directory(name: &str) -> PathBuf {
 }
 
 async fn connects(client: &Client) -> bool {
-    client.delete("a").await.is_ok()
+    client.clone().without_retries().delete("a").await.is_ok()
 }
 
 #[tokio::test]

@@ -33,6 +33,11 @@ fn unpolled_client(directory: &Path) -> Client {
     Client::from_secret(directory).unwrap().with_token_file(directory.join("token"))
 }
 
+fn deletion_stream(revision: u64) -> String {
+    let change = json!({"type": "delete", "key": "a", "revision": revision, "time": ""});
+    response(200, &[], &format!("{change}\n"))
+}
+
 pub fn tokens(server: &Server) -> Vec<String> {
     server.head_lines("authorization: bearer ")
 }
@@ -47,10 +52,9 @@ async fn token_in_typographic_quotes_gets_the_servers_rejection() {
 
 #[tokio::test]
 async fn every_request_type_reloads_token_file_after_401() {
-    let changes = json!({"changes": [{"type": "delete", "key": "a", "revision": 2, "time": ""}], "revision": 2});
     let successes = [
         response(204, &["kv-existed: true"], ""),
-        response(200, &[], &changes.to_string()),
+        deletion_stream(2),
         export_response(&[], &json!({"end": true, "count": 0})),
     ];
     let server = Server::start(successes.into_iter().flat_map(|success| [unauthorized(), success])).await;
@@ -198,16 +202,10 @@ async fn wrong_current_password_is_sent_once() {
 
 #[tokio::test]
 async fn idle_feed_outlives_several_tokens_and_ends_with_its_session() {
-    let changes = json!({"changes": [{"type": "delete", "key": "a", "revision": 8, "time": ""}], "revision": 8});
-    let renewals = [
-        pair(1, 900),
-        unauthorized(),
-        pair(2, 900),
-        unauthorized(),
-        unauthorized(),
-        pair(3, 900),
-    ];
-    let rest = [response(200, &[], &changes.to_string()), unauthorized(), unauthorized()];
+    let end = json!({"type": "end", "revision": 7, "problem": Problem::new(Code::TokenExpired, "expired", "t")});
+    let expired = response(200, &[], &format!("{end}\n"));
+    let renewals = [pair(1, 900), unauthorized(), pair(2, 900), expired, unauthorized(), pair(3, 900)];
+    let rest = [deletion_stream(8), unauthorized(), unauthorized()];
     let server = Server::start(renewals.into_iter().chain(rest)).await;
     let mut feed = login(&server).await.changes(ChangesOptions {
         since: Some(7),

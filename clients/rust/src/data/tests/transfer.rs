@@ -1,7 +1,5 @@
 //! Tests of exports and imports that lose lines in transit.
 
-use std::time::Duration;
-
 use kvfleet_api::{Code, Problem};
 use serde_json::{Value, json};
 
@@ -29,10 +27,7 @@ async fn export_resumes_after_interruption() {
     let last = "{\"end\":true,\"count\":1,\"revision\":3}\n";
     let half = &line("c")[..20];
     let server = truncating_server(vec![line("a") + &line("b") + half, String::new(), line("c") + last]).await;
-    let mut export = server
-        .client()
-        .with_retries(Duration::from_secs(20))
-        .export_records(ExportOptions::default());
+    let mut export = server.retrying_client().export_records(ExportOptions::default());
     for key in ["a", "b", "c"] {
         let record = export.next().await.unwrap().unwrap();
         assert_eq!(
@@ -65,7 +60,10 @@ async fn export_with_missing_records_keeps_failing() {
     // Resuming after the last key would hide the gap.
     for _ in 0..2 {
         let next = export.next().await;
-        assert!(matches!(next, Err(Error::Unexpected { .. })), "{next:?}");
+        assert!(
+            matches!(&next, Err(error) if error.to_string().contains("counted 2 records")),
+            "{next:?}"
+        );
     }
 }
 

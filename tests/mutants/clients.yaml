@@ -56,3 +56,25 @@ file: clients/rust/src/data/retry.rs
 find: VERDICTS.contains(&problem.code)
 replace: "!problem.retryable"
 check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::retry"]
+---
+name: rust-slot-repeats-its-sequence
+proves: each write of the Rust client gets a higher sequence than the last write of its slot
+file: clients/rust/src/data/slots.rs
+find: "sequence: last + 1,"
+replace: "sequence: last.max(1),"
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::add_with_unknown_outcome"]
+---
+name: rust-mirror-goes-back-with-a-lagging-member
+proves: the Rust mirror shows no state that is older than the start of its stream
+file: clients/rust/src/data/mirror.rs
+find: if revision < stream.min_revision
+replace: if revision < stream.min_revision.min(1)
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::mirror_skips"]
+---
+name: rust-lock-waiters-compete
+proves: only one waiter of a Rust client sends requests for a lock
+file: clients/rust/src/data/lock.rs
+find: let _first_in_queue = self.lock_queues.enter(key).await;
+replace: drop(self.lock_queues.enter(key).await);
+prepare: [[make, build]]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, conformance, --, "locks::waiters_of_one_client"]

@@ -1014,6 +1014,34 @@ spec:
 
                       The members keep serving. `Ready` is false while a change waits for the pause to end. The cluster's Tenants wait too (`Accepted=Unknown, reason=ClusterPaused`): none is placed, changed, released or destroyed. One exception: the KvCluster still releases volumes that must be kept (`whenDeleted: Retain`).
                     type: boolean
+                  purge:
+                    description: |-
+                      Destroys the retained data of one tenant. `kubectl kv purge` sets it.
+
+                      It affects only the data with the given ids, so applying it again has no effect. The result is in `status.purge`.
+                    properties:
+                      ids:
+                        description: The `id` of each entry with this name in `status.retainedTenants`.
+                        items:
+                          maxLength: 16
+                          type: string
+                        maxItems: 16
+                        minItems: 1
+                        type: array
+                      requestedAt:
+                        description: The time of the request. Change it to repeat a refused request.
+                        format: date-time
+                        type: string
+                      tenant:
+                        description: The tenant's name in URLs.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                    required:
+                    - ids
+                    - requestedAt
+                    - tenant
+                    type: object
                   readOnly:
                     description: |-
                       While true, every Tenant whose `access` is `ReadWrite` is read-only. No member restarts. Default false.
@@ -1830,6 +1858,16 @@ spec:
                     - Cluster
                     - Local
                     type: string
+                  externalUrl:
+                    description: |-
+                      The https address at which clients outside Kubernetes reach the data port, such as `https://kv.example.org`. Default: none.
+
+                      Each Tenant's Secret gets it as `externalEndpoint`, which `kubectl kv` uses. The operator's certificate includes its host. The field exposes nothing: set `type`, or create an Ingress.
+                    maxLength: 253
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'service.externalUrl must be https:// with a host name in lower case or an IPv4 address, and no path: https://kv.example.org:8080'
+                      rule: self.matches(r'^https://[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(:[1-9][0-9]{0,4})?/?$')
                   ipFamilies:
                     description: 'The IP families of these Services, in order. Delete both Services after changing the first. Default: the Kubernetes cluster''s families.'
                     items:
@@ -2084,7 +2122,7 @@ spec:
                   message: 'storage.autoGrow.max must be at least storage.size: raise it, or leave storage.autoGrow out'
                   rule: '!has(self.autoGrow) || !isQuantity(string(self.size)) || !isQuantity(string(self.autoGrow.max)) || quantity(string(self.autoGrow.max)).compareTo(quantity(string(self.size))) >= 0'
               tenancy:
-                description: The namespaces that may hold Tenants of this cluster, tenant defaults and ceilings, and the shards of pinned tenants.
+                description: The namespaces that may hold Tenants of this cluster, and the names, limits and shards of its tenants.
                 properties:
                   allowedNamespaces:
                     description: |-
@@ -2148,7 +2186,7 @@ spec:
                     description: |-
                       The highest values that a Tenant may request.
 
-                      A Tenant that requests more gets `Accepted=False, reason=ExceedsCeiling`. Its last accepted configuration stays in effect.
+                      A Tenant that requests more gets `Accepted=False, reason=ExceedsCeiling`. A new tenant is not created, and an existing one gets the ceiling.
                     properties:
                       limits:
                         description: Per-record and per-batch limits.
@@ -2404,6 +2442,165 @@ spec:
                         - message: weight must be a whole number from 1 to 100; 1 is the smallest weight and the default
                           rule: self >= 1 && self <= 100
                     type: object
+                  naming:
+                    description: |-
+                      The scheme of tenant names: Global or Namespaced. It cannot change. Default Global.
+
+                      With Namespaced, a Tenant of another namespace is named `NAMESPACE--NAME`, and `ceilings.weight` defaults to the default weight.
+                    enum:
+                    - Global
+                    - Namespaced
+                    type: string
+                  overrides:
+                    description: |-
+                      Limits and access for up to 256 single tenants. Default: none.
+
+                      A value replaces the default and the ceiling of its field. A Tenant that requests more gets this value, and stays accepted. Write quantities as strings.
+                    items:
+                      description: The limits and the access that the cluster imposes on one tenant, or allows it.
+                      properties:
+                        access:
+                          description: 'The widest access that the tenant gets. Default: no override.'
+                          enum:
+                          - ReadWrite
+                          - ReadOnly
+                          - Suspended
+                          type: string
+                        limits:
+                          description: Per-record and per-batch limits.
+                          properties:
+                            maxBatchOperations:
+                              description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: no override.'
+                              format: int64
+                              maximum: 10000
+                              minimum: 1
+                              type: integer
+                            maxBatchSize:
+                              description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: no override.'
+                              maxLength: 32
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                                rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 16777216 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
+                            maxFeeds:
+                              description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: no override.'
+                              format: int64
+                              maximum: 1000
+                              minimum: 1
+                              type: integer
+                            maxKeyLength:
+                              description: 'The longest key in characters (Unicode scalar values), from 1 to 8192. Default: no override.'
+                              format: int64
+                              maximum: 8192
+                              minimum: 1
+                              type: integer
+                            maxListLength:
+                              description: 'The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: no override.'
+                              format: int64
+                              maximum: 100000
+                              minimum: 1
+                              type: integer
+                            maxMetadataSize:
+                              description: 'The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: no override.'
+                              maxLength: 32
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 4096, 4Ki'
+                                rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8192 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
+                            maxValueSize:
+                              description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: no override.'
+                              maxLength: 32
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                                rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8388608 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
+                          type: object
+                        quota:
+                          description: A tenant's storage quota.
+                          properties:
+                            keys:
+                              description: 'Number of keys. Default: no override.'
+                              format: int64
+                              maximum: 1000000000000
+                              minimum: 0
+                              type: integer
+                            storage:
+                              description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: no override.'
+                              maxLength: 32
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, or a number with a unit: 4096, 512Mi, 1.5Gi'
+                                rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 1125899906842624 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                          type: object
+                        rateLimit:
+                          description: A tenant's rate limits.
+                          properties:
+                            burst:
+                              description: 'The maximum burst of requests after an idle period, from 1 to 1000000. Default: no override.'
+                              format: int64
+                              maximum: 1000000
+                              minimum: 1
+                              type: integer
+                            bytesPerSecond:
+                              description: 'Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: no override.'
+                              maxLength: 32
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 4096, 512Mi, 1.5Gi'
+                                rule: 'type(self) == int ? int(self) >= 1024 && int(self) <= 1099511627776 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
+                            requestsPerSecond:
+                              description: 'Average requests per second across all members, from 1 to 1000000. Default: no override.'
+                              format: int64
+                              maximum: 1000000
+                              minimum: 1
+                              type: integer
+                          type: object
+                        tenant:
+                          description: The tenant's name in URLs, as in the Tenant's `status.tenantName`. The tenant need not exist yet.
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'tenancy.overrides[].tenant must be the Tenant''s status.tenantName: lower-case letters, digits and `-`'
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        ttl:
+                          description: Record expiry.
+                          properties:
+                            default:
+                              description: 'The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: no override.'
+                              maxLength: 32
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
+                                rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
+                            max:
+                              description: 'The highest TTL that a write may set, from 1s to 87600h (ten years). Default: no override.'
+                              maxLength: 32
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
+                                rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
+                          type: object
+                          x-kubernetes-validations:
+                          - fieldPath: .default
+                            message: 'ttl.default must not be longer than ttl.max: lower the one or raise the other'
+                            rule: '!has(self.default) || !has(self.max) || !self.default.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.max.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.default.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.default.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.default.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.max.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.max.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.max.find(''([0-9.]+(ms|s|m|h))*$''))))'
+                        weight:
+                          description: A tenant's share of contended capacity, from 1 to 100.
+                          format: int64
+                          maximum: 100
+                          minimum: 1
+                          type: integer
+                          x-kubernetes-validations:
+                          - message: weight must be a whole number from 1 to 100; 1 is the smallest weight and the default
+                            rule: self >= 1 && self <= 100
+                      required:
+                      - tenant
+                      type: object
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - tenant
+                    x-kubernetes-list-type: map
                   placement:
                     description: |-
                       Pins up to 256 tenants to shards. A tenant that is on another shard is moved while it is served. Default: none.
@@ -2806,6 +3003,40 @@ spec:
                 - Minimal
                 - Standard
                 type: string
+              purge:
+                description: The result of the last `maintenance.purge`.
+                properties:
+                  refusal:
+                    description: The reason why the data was kept. Absent if the data is gone.
+                    type: string
+                  request:
+                    description: The request being reported on.
+                    properties:
+                      ids:
+                        description: The `id` of each entry with this name in `status.retainedTenants`.
+                        items:
+                          maxLength: 16
+                          type: string
+                        maxItems: 16
+                        minItems: 1
+                        type: array
+                      requestedAt:
+                        description: The time of the request. Change it to repeat a refused request.
+                        format: date-time
+                        type: string
+                      tenant:
+                        description: The tenant's name in URLs.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                    required:
+                    - ids
+                    - requestedAt
+                    - tenant
+                    type: object
+                required:
+                - request
+                type: object
               readyMembers:
                 description: 'Ready and desired members of all shards, for display: `2/3`.'
                 type: string
@@ -2817,6 +3048,42 @@ spec:
                 description: The number of pods per shard. If shards differ, the number furthest from `spec.replicas`.
                 format: int32
                 type: integer
+              retainedTenants:
+                description: The 100 largest tenants whose data is retained without a Tenant, largest first.
+                items:
+                  description: 'The data of a tenant that no Tenant uses: its Tenant was deleted, or has not been applied since a restore.'
+                  properties:
+                    id:
+                      description: Identifies the data in `maintenance.purge`. It changes when the data is adopted, restored or moved.
+                      type: string
+                    name:
+                      description: The tenant's name in URLs.
+                      type: string
+                    owner:
+                      description: The namespace and name of its last Tenant, such as `shop/acme`.
+                      type: string
+                    shard:
+                      description: The shard that holds the data.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                    since:
+                      description: The time at which the operator first listed the data.
+                      format: date-time
+                      type: string
+                    storage:
+                      description: Bytes of keys, values and metadata, with three significant digits.
+                      maxLength: 32
+                      x-kubernetes-int-or-string: true
+                  required:
+                  - id
+                  - name
+                  - owner
+                  - shard
+                  - since
+                  - storage
+                  type: object
+                type: array
               selector:
                 description: The label selector of the member pods, for the scale subresource.
                 type: string
@@ -3008,6 +3275,22 @@ spec:
                       - message
                       - phase
                       - request
+                      type: object
+                    retained:
+                      description: The data that this shard retains without a Tenant. Absent if there is none.
+                      properties:
+                        storage:
+                          description: The sum of their sizes, with three significant digits.
+                          maxLength: 32
+                          x-kubernetes-int-or-string: true
+                        tenants:
+                          description: The number of tenants.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                      required:
+                      - storage
+                      - tenants
                       type: object
                     rollout:
                       description: The last good pod template, and the progress of a rolling restart.
@@ -3280,6 +3563,10 @@ spec:
         - fieldPath: .spec.resources
           message: 'resources.limits.memory must be at least storage.size plus 512Mi with storage.engine memory, because the data counts toward the pod''s memory: raise it, or omit it'
           rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.limits) || !('memory' in self.spec.resources.limits) || !isQuantity(string(self.spec.storage.size)) || quantity(string(self.spec.resources.limits['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+        - fieldPath: .spec.tenancy.naming
+          message: 'tenancy.naming may not change: it determines the names under which the tenants are stored, so create another KvCluster'
+          reason: FieldValueForbidden
+          rule: (self.spec.?tenancy.?naming.orValue('Global') == 'Namespaced') == (oldSelf.spec.?tenancy.?naming.orValue('Global') == 'Namespaced')
         - fieldPath: .spec.maintenance.fencedMembers
           message: 'maintenance.fencedMembers must name fewer than half of replicas, so that a majority serves: name fewer pods'
           rule: '!has(self.spec.maintenance.fencedMembers) || size(self.spec.maintenance.fencedMembers) * 2 < self.spec.replicas'

@@ -474,7 +474,7 @@ spec:
                 description: |-
                   The tenant's name in URLs: a DNS label, unique in its KvCluster. It cannot change. Default: the Tenant's own name.
 
-                  It is required if the Tenant's own name is not a DNS label.
+                  It is required if the Tenant's own name is not a DNS label. With `tenancy.naming: Namespaced` in the KvCluster, the namespace is added to it: see `status.tenantName`.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -532,7 +532,7 @@ spec:
             description: The observed state of the tenant. It holds no values that change with traffic.
             properties:
               access:
-                description: The access stored in the cluster. It is ReadOnly instead of ReadWrite while the KvCluster has `maintenance.readOnly`.
+                description: The access stored in the cluster. The KvCluster's `maintenance.readOnly` and `tenancy.overrides` can make it stricter than the spec.
                 enum:
                 - ReadWrite
                 - ReadOnly
@@ -658,6 +658,34 @@ spec:
                   required:
                   - name
                   - state
+                  type: object
+                type: array
+              limits:
+                description: Each limit that the cluster stores, with its source and its ceiling. A tenant that is not created yet has only the ceilings.
+                items:
+                  description: One limit of a tenant.
+                  properties:
+                    ceiling:
+                      description: 'The highest value that this Tenant can get: its override, or else the cluster''s ceiling.'
+                      type: string
+                    name:
+                      description: The field of the spec, such as `quota.storage`. `access` is listed only while an override restricts it.
+                      type: string
+                    source:
+                      description: The origin of the value. Earlier means that the members keep it from an earlier configuration, as during a pause.
+                      enum:
+                      - BuiltIn
+                      - Default
+                      - Tenant
+                      - Ceiling
+                      - Override
+                      - Earlier
+                      type: string
+                    value:
+                      description: The stored value.
+                      type: string
+                  required:
+                  - name
                   type: object
                 type: array
               observedGeneration:

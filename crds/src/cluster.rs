@@ -11,11 +11,13 @@ mod image;
 mod inherited;
 mod monitoring;
 mod moves;
+mod naming;
 mod network_policy;
 mod otlp;
 mod pods;
 mod rebuild;
 mod redis;
+mod retained;
 mod rollout;
 mod service;
 mod status;
@@ -38,18 +40,20 @@ pub use image::{Image, PullPolicy, PullSecret};
 pub use inherited::InheritedMetadata;
 pub use monitoring::Monitoring;
 pub use moves::{MovePhase, MoveStatus, Pin};
+pub use naming::Naming;
 pub use network_policy::NetworkPolicy;
 pub use otlp::Otlp;
 pub(crate) use pods::resource_rules;
 pub use pods::{MAX_CORES, MAX_LIMIT_CORES, MIN_LIMIT_MIB, PodDefaults, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
 pub use redis::Redis;
+pub use retained::{Purge, PurgeStatus, RetainedTenant, RetainedTotal};
 pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Window, WindowStatus};
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, NodePorts, Service, ServiceType, TrafficDistribution};
 pub use status::{Formation, InitialRestoreStatus, KvClusterStatus, MemberRole, MemberStatus, ShardStatus, SigningKeyStatus, TrustStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, VolumeChangeStatus, WhenDeleted, WhenScaled};
 pub use switchover::{Switchover, SwitchoverPhase, SwitchoverStatus};
-pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
+pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy, TenantOverride};
 pub use tls::{Tls, TlsMode, TlsStatus};
 pub use tuning::{Expiry, Limits, LogFormat, LogLevel, Logging, Maintenance, Replication};
 
@@ -280,7 +284,7 @@ pub struct KvClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub otlp: Option<Otlp>,
 
-    /// The namespaces that may hold Tenants of this cluster, tenant defaults and ceilings, and the shards of pinned tenants.
+    /// The namespaces that may hold Tenants of this cluster, and the names, limits and shards of its tenants.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tenancy: Tenancy,
 
@@ -402,6 +406,7 @@ pub(crate) fn object_rules() -> Rules {
         // Fields of the spec that depend on each other.
         memory_rule("requests"),
         memory_rule("limits"),
+        tenancy::naming_rule(),
         rules::at_field(
             "spec.maintenance.fencedMembers",
             rules::rule(

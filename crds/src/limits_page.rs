@@ -8,7 +8,7 @@ const INTRODUCTION: &str = "\
 # Limits of a tenant
 
 Set these fields in a [Tenant](crds.md#tenant-kvt), or in the [tenants file](../guides/without-kubernetes.md). A KvCluster has the same fields in
-`tenancy.defaults` and `tenancy.ceilings`. The default below applies if neither the tenant nor its cluster sets the field.
+`tenancy.defaults`, `ceilings` and `overrides`. The default below applies if neither the tenant nor its cluster sets the field.
 
 `kubectl kv usage` and [`GET /usage`](../api/usage.md) show the values in force. JSON has sizes in bytes, and durations in milliseconds.
 

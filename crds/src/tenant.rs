@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub use grant::{Grant, GrantRule, GrantState, GrantStatus, OidcHolder, PasswordSource, RequiredClaim, Scope};
 pub use policy::{Access, LimitValues, TenantPolicy};
 pub use secret_template::SecretTemplate;
-pub use status::{CredentialsStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
+pub use status::{CredentialsStatus, LimitSource, LimitStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
 
 use crate::{
     duration::Duration,
@@ -108,7 +108,8 @@ pub struct TenantSpec {
     /// The tenant's name in URLs: a DNS label, unique in its KvCluster. It cannot change. Default: the Tenant's
     /// own name.
     ///
-    /// It is required if the Tenant's own name is not a DNS label.
+    /// It is required if the Tenant's own name is not a DNS label. With `tenancy.naming: Namespaced` in the KvCluster, the namespace is
+    /// added to it: see `status.tenantName`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), extend("x-kubernetes-validations" = rules::rule(
         &format!("self.matches('{DNS_LABEL}')"),

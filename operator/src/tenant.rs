@@ -11,7 +11,9 @@ pub(crate) mod missing;
 mod names;
 pub(crate) mod observe;
 mod plan;
+pub(crate) mod preview;
 mod resync;
+mod retained;
 mod shared;
 mod state;
 mod status;
@@ -48,7 +50,10 @@ use self::{
 use crate::{
     error::Error,
     runtime::{
-        caches::triggers::{ClusterChange, Queues},
+        caches::{
+            tenants::cluster_of,
+            triggers::{ClusterChange, Queues},
+        },
         context::Context,
         controller::{self, Reconciler, object_state::ObjectState},
         secret_watch,
@@ -81,6 +86,10 @@ pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: Unbou
         context
             .metrics
             .add_collector(Box::new(status::metrics::TenantMetrics(Arc::downgrade(&shared))));
+        let clusters = context.caches.cluster_caches().into_iter().map(|cache| cache.store).collect();
+        context
+            .metrics
+            .add_collector(Box::new(retained::metrics::RetainedMetrics(clusters)));
     }
     let tenants = TenantReconciler { shared: shared.clone() };
     future::join4(
@@ -202,7 +211,7 @@ async fn report_failure(
     error: Error,
     state: &mut ObjectState<ReconcileState>,
 ) -> Result<Option<Duration>, Error> {
-    let names = TenantNames::of(tenant);
+    let names = TenantNames::of(tenant, context.caches.cluster(&cluster_of(tenant)).as_deref());
     report(context, tenant, &names, ApplyOutcome::failed(error, tenant, &names), state).await?;
     Ok(Some(CLUSTER_RETRY))
 }

@@ -64,6 +64,6 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, standby_needs_a_
 name: read-only-leaves-tenants-writable
 proves: maintenance.readOnly caps the access of each tenant
 file: operator/src/tenant/validate/resolve.rs
-find: 'maintenance.read_only => Access::ReadOnly'
-replace: 'maintenance.read_only => Access::ReadWrite'
+find: 'read_only.then_some(Access::ReadOnly)'
+replace: 'read_only.then_some(Access::ReadWrite)'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, read_only_cluster]

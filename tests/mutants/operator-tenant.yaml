@@ -237,7 +237,7 @@ proves: a tenant whose consent is withdrawn is suspended
 file: operator/src/tenant/plan/config.rs
 find: "limits.access = Access::Suspended;"
 replace: "limits.access = Access::ReadWrite;"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::plan::tests::a_rejected_tenant_keeps_its_limits_and_is_suspended_without_consent"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::plan::tests::a_rejected_tenant_stays_within_the_ceilings"]
 ---
 name: unreadable-tenant-needs-no-consent
 proves: a Tenant that cannot be read is suspended when consent is withdrawn
@@ -251,9 +251,30 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::cleanup
 name: weight-ignores-its-ceiling
 proves: no Tenant gets a weight above the cluster's ceiling
 file: operator/src/tenant/validate/resolve.rs
-find: 'cluster.spec.tenancy.ceilings.values()'
-replace: 'TenantPolicy { weight: None, ..cluster.spec.tenancy.ceilings.clone() }.values()'
+find: 'tenancy.ceilings.values()'
+replace: 'TenantPolicy { weight: None, ..tenancy.ceilings.clone() }.values()'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "weight_follows_the_defaults_and_ceilings"]
+---
+name: rejected-tenant-escapes-the-ceilings
+proves: a Tenant with an invalid value stays within the cluster's ceilings
+file: operator/src/tenant/plan/config.rs
+find: '|_| Settings::restricted(own, cluster)'
+replace: '|_| Settings::of(own)'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "members_always_get_the_limits_of_the_model"]
+---
+name: team-lifts-its-throttle
+proves: a Tenant cannot request more than its override
+file: lib/policy/src/resolve.rs
+find: '.chain(imposed.or(ceiling))'
+replace: '.chain(ceiling.filter(|_| imposed.is_none()))'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "members_always_get_the_limits_of_the_model"]
+---
+name: tenant-claims-a-foreign-name
+proves: with Namespaced naming, tenantName cannot take the name of another namespace
+file: crds/src/cluster/naming.rs
+find: 'head == namespace,'
+replace: '!head.is_empty(),'
+check: [cargo, test, --locked, -p, kvfleet-crds, --lib, --, "no_tenant_gets_the_name_of_another_namespace"]
 ---
 name: redis-url-ignores-required-tls
 proves: no client is told to send its token in plain text to a cluster that requires TLS

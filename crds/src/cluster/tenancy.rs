@@ -1,12 +1,15 @@
-//! `spec.tenancy`: the allowed namespaces, the defaults and ceilings for Tenants, and their placement.
+//! `spec.tenancy`: the allowed namespaces, and the names, limits and placement of Tenants.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use schemars::{JsonSchema, Schema, transform::RecursiveTransform};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::moves::Pin;
-use crate::{rules, tenant::TenantPolicy};
+use super::{moves::Pin, naming::Naming};
+use crate::{
+    rules,
+    tenant::{Access, TenantPolicy},
+};
 
 /// A cluster's policy for its tenants.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -18,6 +21,13 @@ pub struct Tenancy {
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub allowed_namespaces: AllowedNamespaces,
 
+    /// The scheme of tenant names: Global or Namespaced. It cannot change. Default Global.
+    ///
+    /// With Namespaced, a Tenant of another namespace is named `NAMESPACE--NAME`, and `ceilings.weight` defaults to the default weight.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Naming")]
+    pub naming: Option<Naming>,
+
     /// Values for the fields that a Tenant omits. A default above its ceiling counts as the ceiling.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     #[schemars(transform = RecursiveTransform(describe_as_default))]
@@ -25,10 +35,20 @@ pub struct Tenancy {
 
     /// The highest values that a Tenant may request.
     ///
-    /// A Tenant that requests more gets `Accepted=False, reason=ExceedsCeiling`. Its last accepted configuration stays in effect.
+    /// A Tenant that requests more gets `Accepted=False, reason=ExceedsCeiling`. A new tenant is not created, and an existing
+    /// one gets the ceiling.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     #[schemars(transform = RecursiveTransform(describe_as_ceiling))]
     pub ceilings: TenantPolicy,
+
+    /// Limits and access for up to 256 single tenants. Default: none.
+    ///
+    /// A value replaces the default and the ceiling of its field. A Tenant that requests more gets this value, and stays accepted. Write
+    /// quantities as strings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["tenant"]))]
+    #[schemars(transform = RecursiveTransform(adapt_to_override))]
+    pub overrides: Vec<TenantOverride>,
 
     /// Pins up to 256 tenants to shards. A tenant that is on another shard is moved while it is served. Default: none.
     ///
@@ -36,6 +56,36 @@ pub struct Tenancy {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = Tenancy::MAX_PINS), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["tenant"]))]
     pub placement: Vec<Pin>,
+}
+
+/// The limits and the access that the cluster imposes on one tenant, or allows it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct TenantOverride {
+    /// The tenant's name in URLs, as in the Tenant's `status.tenantName`. The tenant need not exist yet.
+    #[schemars(length(max = 63), extend("x-kubernetes-validations" = rules::rule(
+        "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
+        "tenancy.overrides[].tenant must be the Tenant's status.tenantName: lower-case letters, digits and `-`",
+    )))]
+    pub tenant: String,
+
+    /// The widest access that the tenant gets. Default: no override.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Access")]
+    pub access: Option<Access>,
+
+    /// The limits and the weight.
+    #[serde(flatten)]
+    pub policy: TenantPolicy,
+}
+
+/// The rule is on the root of the object, because `tenancy` itself may appear or disappear.
+pub(super) fn naming_rule() -> rules::Rules {
+    let is_namespaced = |object| format!("({object}.spec.?tenancy.?naming.orValue('Global') == 'Namespaced')");
+    let rule = rules::transition(
+        &format!("{} == {}", is_namespaced("self"), is_namespaced("oldSelf")),
+        "tenancy.naming may not change: it determines the names under which the tenants are stored, so create another KvCluster",
+    );
+    rules::at_field("spec.tenancy.naming", rule)
 }
 
 /// Starts the last sentence of a policy field's summary. It is true only in a Tenant.
@@ -47,6 +97,14 @@ fn describe_as_default(field: &mut Schema) {
 
 fn describe_as_ceiling(field: &mut Schema) {
     replace_default(field, |_| "Default: no ceiling.".to_owned());
+}
+
+/// Also makes each quantity a string. An API server that ignores `maxLength` of an int-or-string would find its rule too costly for a list.
+fn adapt_to_override(field: &mut Schema) {
+    replace_default(field, |_| "Default: no override.".to_owned());
+    if field.remove("x-kubernetes-int-or-string").is_some() {
+        field.insert("type".to_owned(), "string".into());
+    }
 }
 
 /// Replaces a description from [`TENANT_DEFAULT`] on. `replacement` gets the built-in default and the paragraphs after it.
@@ -62,6 +120,16 @@ fn replace_default(field: &mut Schema, replacement: impl Fn(&str) -> String) {
 impl Tenancy {
     /// The maximum length of `placement`.
     pub const MAX_PINS: usize = 256;
+
+    /// Returns `naming`, or its default.
+    pub fn naming(&self) -> Naming {
+        self.naming.unwrap_or_default()
+    }
+
+    /// Returns the entry of `overrides` for this tenant.
+    pub fn override_of(&self, tenant: &str) -> Option<&TenantOverride> {
+        self.overrides.iter().find(|entry| entry.tenant == tenant)
+    }
 
     /// Returns the shard that `placement` pins this tenant to.
     pub fn pinned_shard(&self, tenant: &str) -> Option<u32> {

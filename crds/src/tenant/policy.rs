@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvfleet_policy::{LIMITS, Limit, Policy, Unit};
+use kvfleet_policy::{LIMITS, Limit, Policy, Unit, WEIGHT};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -24,6 +24,16 @@ pub enum Access {
     ReadOnly,
     /// No requests.
     Suspended,
+}
+
+impl From<Access> for kvfleet_policy::Access {
+    fn from(access: Access) -> Self {
+        match access {
+            Access::ReadWrite => Self::ReadWrite,
+            Access::ReadOnly => Self::ReadOnly,
+            Access::Suspended => Self::Suspended,
+        }
+    }
 }
 
 /// Tenant settings. All fields are optional.
@@ -65,7 +75,7 @@ impl TenantPolicy {
             ("ttl", &self.ttl),
             ("rateLimit", &self.rate_limit),
         ];
-        let mut policy = Policy::from_iter(self.weight.map(|weight| ("weight".to_owned(), weight.to_string())));
+        let mut policy = Policy::from_iter(self.weight.map(|weight| (WEIGHT.to_owned(), weight.to_string())));
         for (section, values) in sections {
             for (name, value) in values.iter().filter(|(_, value)| !value.is_null()) {
                 let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);

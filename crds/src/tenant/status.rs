@@ -41,7 +41,7 @@ pub struct TenantStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_revision: Option<u64>,
 
-    /// The access stored in the cluster. It is ReadOnly instead of ReadWrite while the KvCluster has `maintenance.readOnly`.
+    /// The access stored in the cluster. The KvCluster's `maintenance.readOnly` and `tenancy.overrides` can make it stricter than the spec.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Access")]
     pub access: Option<Access>,
@@ -50,6 +50,10 @@ pub struct TenantStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "ResolvedQuota")]
     pub quota: Option<ResolvedQuota>,
+
+    /// Each limit that the cluster stores, with its source and its ceiling. A tenant that is not created yet has only the ceilings.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<LimitStatus>,
 
     /// The tenant's usage.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -88,6 +92,55 @@ pub struct ResolvedQuota {
 
     /// Number of keys.
     pub keys: u64,
+}
+
+/// One limit of a tenant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LimitStatus {
+    /// The field of the spec, such as `quota.storage`. `access` is listed only while an override restricts it.
+    pub name: String,
+
+    /// The stored value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+
+    /// The origin of the value. Earlier means that the members keep it from an earlier configuration, as during a pause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "LimitSource")]
+    pub source: Option<LimitSource>,
+
+    /// The highest value that this Tenant can get: its override, or else the cluster's ceiling.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ceiling: Option<String>,
+}
+
+/// The origin of a limit's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum LimitSource {
+    /// The built-in default.
+    BuiltIn,
+    /// The KvCluster's `tenancy.defaults`.
+    Default,
+    /// The Tenant's spec.
+    Tenant,
+    /// The KvCluster's `tenancy.ceilings`.
+    Ceiling,
+    /// The KvCluster's `tenancy.overrides`.
+    Override,
+    /// An earlier configuration.
+    Earlier,
+}
+
+impl From<kvfleet_policy::LimitSource> for LimitSource {
+    fn from(source: kvfleet_policy::LimitSource) -> Self {
+        match source {
+            kvfleet_policy::LimitSource::BuiltIn => Self::BuiltIn,
+            kvfleet_policy::LimitSource::Default => Self::Default,
+            kvfleet_policy::LimitSource::Tenant => Self::Tenant,
+            kvfleet_policy::LimitSource::Ceiling => Self::Ceiling,
+            kvfleet_policy::LimitSource::Override => Self::Override,
+        }
+    }
 }
 
 /// The token in a tenant's Secret.

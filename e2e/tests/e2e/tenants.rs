@@ -179,7 +179,7 @@ fn tokens_rotate_with_an_overlap_and_are_revoked_without() -> Result<()> {
     edit(r#"{"credentials":{"minGeneration":3}}"#)?;
     let third = await_new_token(&second)?;
     assert_eq!((status(&second)?, status(&third)?), (401, 200));
-    assert_eq!(probe.tenant(&third, "GET", "usage", &[])?.json()?["storage"]["provisioned"], 1_024);
+    assert_eq!(probe.tenant(&third, "GET", "usage", &[])?.json()?["storage"]["provisioned"], 512);
     Ok(())
 }
 

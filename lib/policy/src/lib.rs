@@ -12,6 +12,6 @@ mod unit;
 pub use self::{
     limits::{Access, Eviction, InvalidLimit, LIMITS, Limit, RateLimit, TenantLimits},
     pressure::{Pressure, QuotaUse, Used},
-    resolve::{Policies, Policy, PolicyError},
+    resolve::{LimitSource, Policies, Policy, PolicyError, ResolvedLimits, WEIGHT},
     unit::Unit,
 };

@@ -247,8 +247,8 @@ pub struct InvalidLimit {
     pub problem: String,
 }
 
-/// A tenant's access mode.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A tenant's access mode. A stricter mode compares as greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Access {
     /// Reads and writes are allowed.
     #[default]

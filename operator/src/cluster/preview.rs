@@ -25,6 +25,7 @@ use super::{
 use crate::{
     config::{Config, split_image},
     error::Error,
+    tenant::preview::{eviction_warnings, override_warnings},
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -93,11 +94,13 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
             .map_or(requested, |status| kept_count(&edited, status, running));
         edited.spec.shards = desired.cast_signed();
         let edited = Arc::new(edited);
-        let tenants = if running > desired || !edited.spec.tenancy.placement.is_empty() {
+        let changes_tenancy = live.as_ref().is_some_and(|live| live.spec.tenancy != edited.spec.tenancy);
+        let objects = if running > desired || changes_tenancy || !edited.spec.tenancy.placement.is_empty() {
             Box::pin(load::load_tenants(client, &edited)).await?
         } else {
             Vec::new()
         };
+        let tenants = load::by_shard(&edited, &objects);
         let moves = plan_moves(&edited.spec, &tenants);
         for shard in 0..desired.max(running).min(MAX_SHARDS) {
             let mut sim = Box::pin(load::load_shard(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
@@ -114,13 +117,18 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
                 ));
             }
             let pins = edited.spec.tenancy.placement.iter().filter(|pin| pin.shard == shard);
+            let mut warnings: Vec<_> = pins.filter_map(|pin| unknown_tenant_warning(pin, &tenants)).collect();
+            warnings.extend(eviction_warnings(&edited, &objects, shard));
+            if changes_tenancy && shard == 0 {
+                warnings.extend(override_warnings(&edited, &objects));
+            }
             plans.push(ShardPlan {
                 namespace: namespace.to_owned(),
                 cluster: name.to_owned(),
                 shard,
                 moves: moves.iter().filter(|planned| planned.from == shard).cloned().collect(),
                 steps,
-                warnings: pins.filter_map(|pin| unknown_tenant_warning(pin, &tenants)).collect(),
+                warnings,
                 edited: edited.clone(),
             });
         }

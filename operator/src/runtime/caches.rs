@@ -214,9 +214,10 @@ impl Caches {
 
     /// Like [`Caches::tenants_named`], without parsing them.
     pub fn tenant_keys(&self, cluster: &Key, name: Option<&str>) -> Vec<Key> {
+        let naming = name.and_then(|_| self.cluster(cluster)?.spec.tenancy.naming).unwrap_or_default();
         self.scopes
             .iter()
-            .flat_map(|stores| stores.tenant_index.lock().of_cluster(cluster, name))
+            .flat_map(|stores| stores.tenant_index.lock().of_cluster(cluster, naming, name))
             .collect()
     }
 

@@ -149,12 +149,12 @@ mod tests {
     #[test]
     fn tenant_owns_only_its_own_and_its_predecessors_data() {
         let mut acme = tenant("name: acme, uid: u2", "");
-        assert!(owns_data(&stored_tenant(), &TenantNames::of(&acme)));
+        assert!(owns_data(&stored_tenant(), &TenantNames::of(&acme, None)));
         assert!(!owns_data(
             &stored_tenant(),
-            &TenantNames::of(&tenant("name: rival, uid: u3", "tenantName: acme"))
+            &TenantNames::of(&tenant("name: rival, uid: u3", "tenantName: acme"), None)
         ));
         acme.metadata.namespace = Some("other".to_owned());
-        assert!(!owns_data(&stored_tenant(), &TenantNames::of(&acme)));
+        assert!(!owns_data(&stored_tenant(), &TenantNames::of(&acme, None)));
     }
 }

@@ -4,10 +4,14 @@ use std::collections::HashSet;
 
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
-use super::{apply::route, names::owner, observe::members::ShardMembers};
+use super::{
+    apply::route,
+    names::{owner, tenant_name},
+    observe::members::ShardMembers,
+};
 use crate::{
     error::Error,
-    runtime::{caches::tenants::tenant_name, context::Context, key::key},
+    runtime::{context::Context, key::key},
 };
 
 /// Returns `<namespace>/<name>` of each Tenant whose tenant is missing or has another owner, sorted. Fails unless every shard responds.
@@ -24,7 +28,7 @@ pub async fn tenants_without_data(context: &Context, cluster: &KvCluster) -> Res
     let mut missing: Vec<_> = keys
         .iter()
         .filter_map(|key| context.caches.tenant(key))
-        .filter(|tenant| !is_forbidden(tenant) && !stored.contains(&(tenant_name(tenant), owner(tenant))))
+        .filter(|tenant| !is_forbidden(tenant) && !stored.contains(&(tenant_name(tenant, cluster), owner(tenant))))
         .map(|tenant| owner(&tenant))
         .collect();
     missing.sort_unstable();

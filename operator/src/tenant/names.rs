@@ -3,12 +3,13 @@
 use kube::ResourceExt;
 use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
-    Tenant,
+    KvCluster, Tenant,
+    cluster::Naming,
     names::{ClusterNames, credentials_secret, tenant_endpoint},
 };
 
 use crate::runtime::{
-    caches::tenants::{cluster_of, tenant_name},
+    caches::tenants::cluster_of,
     key::{Key, key},
 };
 
@@ -27,9 +28,13 @@ pub struct TenantNames {
 }
 
 impl TenantNames {
-    pub fn of(tenant: &Tenant) -> Self {
+    /// Without a cluster, the naming is unknown, and the tenant keeps the name in its status.
+    pub fn of(tenant: &Tenant, cluster: Option<&KvCluster>) -> Self {
+        let name = cluster.map(|cluster| tenant_name(tenant, cluster));
+        let name = name.or_else(|| tenant.status.as_ref()?.tenant_name.clone());
+        let name = name.unwrap_or_else(|| Naming::Global.tenant_name(tenant));
+
         let cluster = cluster_of(tenant);
-        let name = tenant_name(tenant);
         let secret = tenant.spec.credentials.secret_name.clone();
         TenantNames {
             endpoint: tenant_endpoint(&ClusterNames::new(&cluster.1).endpoint(&cluster.0), &name),
@@ -40,6 +45,11 @@ impl TenantNames {
             secret: secret.unwrap_or_else(|| credentials_secret(&tenant.name_any())),
         }
     }
+}
+
+/// Returns the tenant's name in URLs and in the log.
+pub fn tenant_name(tenant: &Tenant, cluster: &KvCluster) -> String {
+    cluster.spec.tenancy.naming().tenant_name(tenant)
 }
 
 /// Returns `<namespace>/<name>` of a Tenant.
@@ -71,7 +81,7 @@ mod tests {
 
     #[test]
     fn names_are_derived_from_the_tenant() {
-        let names = |spec: &str| TenantNames::of(&tenant("name: acme", spec));
+        let names = |spec: &str| TenantNames::of(&tenant("name: acme", spec), None);
         let expected = |tenant: &str, secret: &str| TenantNames {
             namespace: "apps".to_owned(),
             cluster: ("apps".to_owned(), "prod".to_owned()),

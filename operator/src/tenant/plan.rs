@@ -86,7 +86,7 @@ fn accepted(input: &PlanInput<'_>, cluster: &KvCluster, validated: ValidatedTena
     }
 }
 
-/// Plans for a rejected Tenant. If it was accepted before, its access, tokens and grants are still updated.
+/// Plans for a rejected Tenant. If it was accepted before, it gets a [fallback](DesiredConfig::fallback).
 pub fn rejected(input: &PlanInput<'_>, rejection: TenantRejection) -> Plan {
     if matches!(input.members, Members::Busy) {
         return Plan::Skip;
@@ -98,7 +98,7 @@ pub fn rejected(input: &PlanInput<'_>, rejection: TenantRejection) -> Plan {
 }
 
 /// The finalizer must exist before any data can, so the spec is not stored without it. But the Tenant's owner can make that write fail,
-/// and must not avoid a suspension or a revocation that way.
+/// and must not avoid a ceiling, a suspension or a revocation that way.
 fn without_finalizer(input: &PlanInput<'_>, error: Error) -> Plan {
     let is_denied = input.consent.is_err();
     match input.writable() {
@@ -143,5 +143,7 @@ fn awaits_promotion(input: &PlanInput<'_>) -> bool {
     }
 }
 
+#[cfg(test)]
+mod model;
 #[cfg(test)]
 mod tests;

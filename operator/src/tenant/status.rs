@@ -5,6 +5,7 @@
 //! quota.
 
 pub mod grants;
+mod limits;
 pub mod metrics;
 pub mod outcome;
 mod pressure;
@@ -30,7 +31,7 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find, transition},
     names::MANAGER,
     quantity::Quantity,
-    tenant::{Access, Eviction, ResolvedClusterRef, ResolvedQuota},
+    tenant::{Access, ResolvedClusterRef, ResolvedQuota},
 };
 use serde_json::json;
 
@@ -63,9 +64,10 @@ pub async fn report(
         failure,
     } = outcome;
     if over_quota {
-        let note = match tenant.spec.eviction {
-            Eviction::Reject => "the quota is below the current usage: nothing is deleted, but writes that increase usage are rejected",
-            Eviction::LeastRecentlyUsed => "the quota is below the current usage: the least recently used records are evicted",
+        let note = if report.stored.as_ref().is_some_and(|stored| stored.config.limits.evicts()) {
+            "the quota is below the current usage: the least recently used records are evicted"
+        } else {
+            "the quota is below the current usage: nothing is deleted, but writes that increase usage are rejected"
         };
         context
             .event(tenant, EventType::Warning, "QuotaBelowUse", "Reconcile", note.to_owned())
@@ -209,6 +211,12 @@ fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Tim
         },
         access: stored.map(access).or(old.access).filter(|_| has_cluster),
         quota: stored.map(quota).or(old.quota).filter(|_| has_cluster),
+        limits: report
+            .limits
+            .clone()
+            .or(Some(old.limits))
+            .filter(|_| has_cluster)
+            .unwrap_or_default(),
         usage: usage.or(old.usage).filter(|_| has_cluster),
         grants: grants::mark_expired(grants, now),
         tls_hash: report.tls_hash.clone(),
@@ -298,9 +306,16 @@ fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
 }
 
 fn enforced(tenant: &Tenant, report: &StatusReport) -> String {
+    let overridden = limits::overridden(report.limits.as_deref().unwrap_or_default());
     let cap = match (tenant.spec.access, report.stored.as_ref().map(|stored| access(stored))) {
-        (Access::ReadWrite, Some(Access::ReadOnly)) => ", but writes are refused while maintenance.readOnly of the KvCluster is true",
+        (Access::ReadWrite, Some(Access::ReadOnly)) if !overridden.contains(&limits::ACCESS) => {
+            ", but writes are refused while maintenance.readOnly of the KvCluster is true"
+        }
         _ => "",
+    };
+    let overrides = match overridden.as_slice() {
+        [] => String::new(),
+        names => format!("; tenancy.overrides of the KvCluster sets {}: see status.limits", names.join(", ")),
     };
     // A restore can bring old records back, so the operator cannot know that none is left.
     let max_ttl = report.stored.as_ref().and_then(|stored| stored.config.limits.ttl_max_ms);
@@ -308,7 +323,7 @@ fn enforced(tenant: &Tenant, report: &StatusReport) -> String {
         "",
         |_| "; records written before ttl.max was set or lowered may outlive it: `kubectl kv apply-max-ttl --dry-run` counts them",
     );
-    format!("this configuration is in force on every member{cap}{exemption}")
+    format!("this configuration is in force on every member{cap}{overrides}{exemption}")
 }
 
 fn unavailable(cause: &str) -> String {

@@ -12,12 +12,11 @@ pub mod resolve;
 use std::sync::Arc;
 
 use kube::ResourceExt;
-use kvfleet_api::tenant::{TenantLimits, TenantOptions, Weight};
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason, names::adoption_annotation};
 
 use super::names::{TenantNames, owner};
 use rejection::TenantRejection;
-use resolve::resolve;
+use resolve::{Resolution, Settings, resolve};
 
 /// A Tenant that may be placed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,10 +26,7 @@ pub struct ValidatedTenant {
     pub uid: String,
     pub generation: u64,
     pub cluster_generation: u64,
-    /// The limits that members must enforce.
-    pub limits: TenantLimits,
-    pub weight: Weight,
-    pub options: TenantOptions,
+    pub settings: Settings,
 }
 
 /// The owner of a tenant name, according to the cluster's log.
@@ -77,28 +73,24 @@ pub fn validate(
             message: format!("the KvCluster {cluster_name} is being deleted"),
         });
     }
-    let limits = resolve(&tenant.spec, cluster)?;
-    let weight = resolve::weight(&tenant.spec, cluster)?;
+    let settings = resolve(&tenant.spec, &names.tenant, cluster)?.accept()?;
     if let Some(message) = name_conflict(tenant, &names.tenant, cluster, competitors, name_owner) {
         return Err(TenantRejection {
             reason: Reason::TENANT_NAME_TAKEN,
             message,
         });
     }
-    Ok(with_limits(tenant, cluster, limits, weight))
+    Ok(with_settings(tenant, cluster, settings))
 }
 
-/// Builds the validated tenant with the given limits and weight.
-pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits, weight: Weight) -> ValidatedTenant {
+pub fn with_settings(tenant: &Tenant, cluster: &KvCluster, settings: Settings) -> ValidatedTenant {
     let generation = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
     ValidatedTenant {
         owner: owner(tenant),
         uid: tenant.uid().unwrap_or_default(),
         generation: generation(tenant.metadata.generation),
         cluster_generation: generation(cluster.metadata.generation),
-        options: resolve::options(&tenant.spec, cluster, &limits),
-        limits,
-        weight,
+        settings,
     }
 }
 
@@ -125,7 +117,9 @@ fn name_conflict(
             tenant.uid().unwrap_or_default()
         )),
         NameOwner::Free => {
-            let first = competitors.iter().find(|competitor| has_priority(competitor, tenant, cluster))?;
+            let first = competitors
+                .iter()
+                .find(|competitor| has_priority(competitor, tenant, name, cluster))?;
             Some(format!(
                 "{} also claims the tenant name {name}, and is older: choose another tenantName in a new Tenant",
                 describe(&owner(first), tenant)
@@ -144,12 +138,11 @@ fn describe(owner: &str, reader: &Tenant) -> String {
 }
 
 /// The older Tenant has priority, then the one with the smaller uid. A Tenant that the cluster would reject blocks no other.
-fn has_priority(competitor: &Tenant, tenant: &Tenant, cluster: &KvCluster) -> bool {
+fn has_priority(competitor: &Tenant, tenant: &Tenant, name: &str, cluster: &KvCluster) -> bool {
     let age = |tenant: &Tenant| (tenant.creation_timestamp(), tenant.uid());
     competitor.metadata.deletion_timestamp.is_none()
         && age(competitor) < age(tenant)
-        && resolve(&competitor.spec, cluster).is_ok()
-        && resolve::weight(&competitor.spec, cluster).is_ok()
+        && resolve(&competitor.spec, name, cluster).and_then(Resolution::accept).is_ok()
 }
 
 #[cfg(test)]
@@ -178,7 +171,7 @@ mod tests {
         competitors: &[Arc<Tenant>],
         name_owner: NameOwner<'_>,
     ) -> Result<ValidatedTenant, TenantRejection> {
-        validate(tenant, &TenantNames::of(tenant), cluster, competitors, name_owner)
+        validate(tenant, &TenantNames::of(tenant, cluster), cluster, competitors, name_owner)
     }
 
     const EARLY: &str = "2026-01-01T00:00:00Z";
@@ -194,9 +187,7 @@ mod tests {
                 uid: "u1".to_owned(),
                 generation: 3,
                 cluster_generation: 5,
-                limits: TenantLimits::default(),
-                weight: Weight::DEFAULT,
-                options: TenantOptions::default(),
+                settings: Settings::default(),
             }
         );
     }
@@ -268,7 +259,7 @@ mod tests {
         let cluster = cluster("", "maintenance: {readOnly: true}");
         for (spec, expected) in [("", Access::ReadOnly), ("access: Suspended", Access::Suspended)] {
             let validated = verdict(&tenant("acme", "u1", EARLY, spec), Some(&cluster), &[], NameOwner::Own).unwrap();
-            assert_eq!(validated.limits.access, expected);
+            assert_eq!(validated.settings.limits.access, expected);
         }
     }
 }

@@ -30,6 +30,9 @@ mod namespace_restores;
 mod nodes;
 mod objects;
 mod params;
+mod policy;
+#[path = "../support/policy_model.rs"]
+mod policy_model;
 mod preview;
 mod quotas;
 mod random_edits;
@@ -37,6 +40,7 @@ mod redis;
 mod resizing;
 mod restarts;
 mod restores;
+mod retained;
 mod run;
 mod scale;
 mod shrinking;

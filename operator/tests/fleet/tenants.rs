@@ -45,7 +45,7 @@ async fn weight_follows_the_spec_and_the_ceiling() -> Result<()> {
     run.edit_tenant(json!({ "weight": 11, "access": "ReadOnly" })).await?;
     run.wait_for_reason("acme", "ExceedsCeiling").await?;
     run.wait_for_stored("acme", "/config/limits/access", json!("ReadOnly")).await?;
-    ensure!(stored()["weight"] == 5, "a rejected Tenant must keep its last accepted weight");
+    ensure!(stored()["weight"] == 10, "a rejected Tenant must get the ceiling");
 
     run.edit_tenant(json!({ "weight": null })).await?;
     run.wait_for_stored("acme", "/weight", Value::Null).await?;

@@ -2,7 +2,7 @@
 
 use futures::{StreamExt, stream};
 use kube::{ResourceExt, api::ListParams};
-use kvfleet_crds::{KvCluster, Tenant, restore::RestoredTenant};
+use kvfleet_crds::{KvCluster, Tenant, cluster::Naming, restore::RestoredTenant};
 
 use crate::{
     connect::{Kubernetes, Scope, TenantConnection, cluster_of},
@@ -41,7 +41,8 @@ pub(super) struct Targets {
 
 /// Returns a Tenant's name in URLs and backups.
 pub(super) fn tenant_name(tenant: &Tenant) -> String {
-    tenant.spec.tenant_name.clone().unwrap_or_else(|| tenant.name_any())
+    let reported = tenant.status.as_ref().and_then(|status| status.tenant_name.clone());
+    reported.unwrap_or_else(|| Naming::Global.tenant_name(tenant))
 }
 
 impl Targets {

@@ -26,7 +26,7 @@ use kvfleet_api::{
     access::TenantAccess,
     tenant::{
         Access, DefaultConsistency, Eviction, TenantConfig, TenantLimits, TenantOptions, TenantReport, Weight,
-        policy::{LIMITS, Policies, Policy},
+        policy::{LIMITS, Policies, Policy, ResolvedLimits},
     },
 };
 use kvfleet_units::encoding;
@@ -182,7 +182,8 @@ fn resolve(tenant: TenantEntry, defaults: &TenantLimits, read_file: ReadFile<'_>
     ] {
         read_section(name, section, &mut policies.own)?;
     }
-    let mut limits = policies.resolve(defaults).map_err(|error| error.to_string())?;
+    let accepted = policies.resolve(defaults).and_then(ResolvedLimits::accept);
+    let mut limits = accepted.map_err(|error| error.to_string())?;
     limits.access = tenant.access;
     limits.eviction = tenant.eviction;
 

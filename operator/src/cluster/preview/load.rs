@@ -53,7 +53,7 @@ pub(super) async fn load_shard(client: &Client, config: &Config, cluster: &KvClu
 }
 
 /// Omits released tenants, which have no object, and other namespaces if the user may not list their Tenants.
-pub(super) async fn load_tenants(client: &Client, cluster: &KvCluster) -> Result<Vec<ShardTenants>, Error> {
+pub(super) async fn load_tenants(client: &Client, cluster: &KvCluster) -> Result<Vec<Tenant>, Error> {
     let own = Api::<Tenant>::namespaced(client.clone(), &key(cluster).0);
     let all = ListParams::default();
     let listed = match cluster.spec.tenancy.allowed_namespaces.from {
@@ -65,6 +65,10 @@ pub(super) async fn load_tenants(client: &Client, cluster: &KvCluster) -> Result
     };
     let mut tenants = listed.map_err(Error::kubernetes("list the Tenants"))?.items;
     tenants.retain(|tenant| cluster_of(tenant) == key(cluster));
+    Ok(tenants)
+}
+
+pub(super) fn by_shard(cluster: &KvCluster, tenants: &[Tenant]) -> Vec<ShardTenants> {
     let size = cluster.spec.storage.size.bytes().unwrap_or_default();
     let shards = cluster.status.iter().flat_map(|status| &status.shards).map(|shard| {
         let mut free = shard.members.iter().filter_map(|member| member.storage_room.as_ref()?.bytes().ok());
@@ -77,7 +81,7 @@ pub(super) async fn load_tenants(client: &Client, cluster: &KvCluster) -> Result
                 .collect(),
         }
     });
-    Ok(shards.collect())
+    shards.collect()
 }
 
 async fn get<K: Object>(client: &Client, cluster: &KvCluster, name: String) -> Result<Option<K>, Error> {

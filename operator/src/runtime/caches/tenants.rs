@@ -1,9 +1,9 @@
-//! Indexes the keys of a scope's Tenants by cluster and tenant name, so that lookups need no scan. It also adds up their storage quotas.
+//! Indexes the keys of a scope's Tenants by cluster and tenant name, so that lookups parse no object. It also adds up their storage quotas.
 
 use std::collections::{BTreeMap, HashMap};
 
 use kube::ResourceExt;
-use kvfleet_crds::{Tenant, names::LAST_APPLIED};
+use kvfleet_crds::{Tenant, cluster::Naming, names::LAST_APPLIED};
 
 use super::typed::Presence;
 use crate::runtime::key::{Key, key};
@@ -11,7 +11,13 @@ use crate::runtime::key::{Key, key};
 #[derive(Default)]
 pub struct TenantIndex {
     /// For each cluster, the requested tenant names with the keys of their Tenants.
-    by_cluster: HashMap<Key, BTreeMap<(String, Key), ShardQuota>>,
+    by_cluster: HashMap<Key, BTreeMap<(String, Key), Entry>>,
+}
+
+struct Entry {
+    /// The name under [`Naming::Namespaced`]. The index cannot choose one name, because the cluster may not exist yet.
+    namespaced_name: Box<str>,
+    quota: ShardQuota,
 }
 
 /// The storage quota that a Tenant has on its shard. It is 0 until the members store the tenant.
@@ -38,11 +44,6 @@ pub fn cluster_of(tenant: &Tenant) -> Key {
     (namespace.unwrap_or_default(), cluster_ref.name.clone())
 }
 
-/// Returns the tenant's name in URLs and in the log.
-pub fn tenant_name(tenant: &Tenant) -> String {
-    tenant.spec.tenant_name.clone().unwrap_or_else(|| tenant.name_any())
-}
-
 /// Drops metadata that is never read. The annotation of `kubectl apply` alone is as large as the spec, so it is kept only if it
 /// shows a rule that lost its prefix.
 pub fn trim(tenant: &mut Tenant) {
@@ -59,11 +60,15 @@ pub fn trim(tenant: &mut Tenant) {
 impl TenantIndex {
     pub fn update(&mut self, tenant: &Tenant, presence: Presence) {
         let cluster = cluster_of(tenant);
-        let entry = (tenant_name(tenant), key(tenant));
+        let index_key = (Naming::Global.tenant_name(tenant), key(tenant));
+        let entry = Entry {
+            namespaced_name: Naming::Namespaced.tenant_name(tenant).into(),
+            quota: ShardQuota::of(tenant).unwrap_or_default(),
+        };
         let entries = self.by_cluster.entry(cluster.clone()).or_default();
         match presence {
-            Presence::Present => entries.insert(entry, ShardQuota::of(tenant).unwrap_or_default()),
-            Presence::Deleted => entries.remove(&entry),
+            Presence::Present => entries.insert(index_key, entry),
+            Presence::Deleted => entries.remove(&index_key),
         };
         if entries.is_empty() {
             self.by_cluster.remove(&cluster);
@@ -71,7 +76,13 @@ impl TenantIndex {
     }
 
     /// Returns a cluster's Tenants, optionally only those that request `name`.
-    pub fn of_cluster(&self, cluster: &Key, name: Option<&str>) -> Vec<Key> {
+    pub fn of_cluster(&self, cluster: &Key, naming: Naming, name: Option<&str>) -> Vec<Key> {
+        if let (Naming::Namespaced, Some(name)) = (naming, name) {
+            let entries = self.by_cluster.get(cluster).into_iter().flatten();
+            let named = entries.filter(|(_, entry)| *entry.namespaced_name == *name);
+            return named.map(|((_, key), _)| key.clone()).collect();
+        }
+
         let first = (name.unwrap_or_default().to_owned(), Key::default());
         let entries = self
             .by_cluster
@@ -88,6 +99,7 @@ impl TenantIndex {
     pub fn quota_bytes(&self, cluster: &Key, shard: u32) -> u64 {
         let quotas = self.by_cluster.get(cluster).into_iter().flat_map(BTreeMap::values);
         quotas
+            .map(|entry| entry.quota)
             .filter(|quota| quota.shard == shard)
             .map(|quota| quota.bytes)
             .fold(0, u64::saturating_add)
@@ -136,7 +148,18 @@ mod tests {
             index.update(tenant, Presence::Present);
         }
         for (name, count) in [(None, 3), (Some("x"), 2), (Some("y"), 1), (Some("w"), 0)] {
-            assert_eq!(index.of_cluster(&cluster_of(&all[0]), name).len(), count, "{name:?}");
+            assert_eq!(
+                index.of_cluster(&cluster_of(&all[0]), Naming::Global, name).len(),
+                count,
+                "{name:?}"
+            );
+        }
+        for (name, count) in [(None, 3), (Some("b--x"), 1), (Some("x"), 0)] {
+            assert_eq!(
+                index.of_cluster(&cluster_of(&all[0]), Naming::Namespaced, name).len(),
+                count,
+                "{name:?}"
+            );
         }
         for tenant in &all {
             index.update(tenant, Presence::Deleted);

@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn the_secret_of_another_tenant_or_controller_is_not_adopted() {
-        let acme = TenantNames::of(&tenant("name: acme", ""));
+        let acme = TenantNames::of(&tenant("name: acme", ""), None);
         let stored = stored_with_grants("");
         let mut secret = orphans(&acme, &stored).own();
         assert!(is_orphan(&secret, &acme));
@@ -198,17 +198,17 @@ mod tests {
             assert_eq!(is_endpoint_of(&endpoint, &acme), expected, "{endpoint}");
         }
         let other = tenant("name: rival", "credentials: {secretName: acme-kv-credentials}");
-        assert!(!is_orphan(&secret, &TenantNames::of(&other)));
+        assert!(!is_orphan(&secret, &TenantNames::of(&other, None)));
         let mut remote = tenant("name: acme", "");
         remote.spec.cluster_ref.namespace = Some("storage".to_owned());
-        assert!(!is_orphan(&secret, &TenantNames::of(&remote)));
+        assert!(!is_orphan(&secret, &TenantNames::of(&remote, None)));
         secret.owner_references_mut()[0].controller = Some(true);
         assert!(!is_orphan(&secret, &acme));
     }
 
     #[test]
     fn token_of_the_previous_signing_key_is_inherited_only_while_that_is_published() {
-        let names = TenantNames::of(&tenant("name: acme", ""));
+        let names = TenantNames::of(&tenant("name: acme", ""), None);
         let stored = stored_with_grants("");
         let new = signer();
         let old = orphans(&names, &stored);
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn only_a_token_that_members_accept_is_inherited() {
-        let names = TenantNames::of(&tenant("name: acme", ""));
+        let names = TenantNames::of(&tenant("name: acme", ""), None);
         let original = stored_with_grants("{name: ops, secretName: ops, admin: true}");
         let orphans = orphans(&names, &original);
         let secrets = [orphans.own(), orphans.grant("ops", "ops").unwrap()];

@@ -145,7 +145,7 @@ mod tests {
         ] {
             let mut tenant = tenant("name: acme", &format!("grants: [{grants}]"));
             tenant.status = serde_yaml::from_str("grants: [{name: ops, state: Active, secretName: old}]").unwrap();
-            let secrets = secret_names(&tenant, &TenantNames::of(&tenant), &stored);
+            let secrets = secret_names(&tenant, &TenantNames::of(&tenant, None), &stored);
             assert_eq!(Vec::from_iter(secrets.into_values()), Vec::from_iter(expected), "{grants}");
         }
     }

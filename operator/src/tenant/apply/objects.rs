@@ -72,6 +72,7 @@ impl SecretBuilder<'_> {
             ("tenant", Some(self.stored.name.clone())),
             ("endpoint", Some(self.connection.endpoint.clone())),
             ("tlsEndpoint", self.connection.tls_endpoint.clone()),
+            ("externalEndpoint", self.connection.external_endpoint.clone()),
             ("ca.crt", self.connection.ca_bundle.clone()),
             ("redisUrl", redis.zip(token.as_ref()).map(redis_url)),
             ("host", host.map(|host| host.trim_matches(['[', ']']).to_owned())),
@@ -106,23 +107,26 @@ pub struct Connection {
     /// Uses https only if the cluster requires TLS.
     pub endpoint: String,
     pub tls_endpoint: Option<String>,
+    pub external_endpoint: Option<String>,
     /// Absent without TLS, and if the certificate's Secret has no CA.
     pub ca_bundle: Option<String>,
 }
 
 impl Connection {
-    /// Derives the values from `status.tls` of the KvCluster.
+    /// Derives the values from `status.tls` and `service.externalUrl` of the KvCluster.
     pub fn of(names: &TenantNames, cluster: &KvCluster) -> Self {
         let tls = cluster.status.as_ref().and_then(|status| status.tls.as_ref());
         let tls = tls.filter(|tls| tls.mode != TlsMode::Off);
         let tls_endpoint = tls.and_then(|tls| Some(tenant_endpoint(tls.endpoint.as_ref()?, &names.tenant)));
         let is_required = tls.is_some_and(|tls| tls.mode == TlsMode::Required);
+        let external_url = cluster.spec.service.external_url.as_ref();
         Connection {
             endpoint: match &tls_endpoint {
                 Some(endpoint) if is_required => endpoint.clone(),
                 _ => names.endpoint.clone(),
             },
             tls_endpoint,
+            external_endpoint: external_url.map(|url| tenant_endpoint(url.trim_end_matches('/'), &names.tenant)),
             ca_bundle: tls.and_then(|tls| tls.ca_bundle.clone()),
         }
     }
@@ -148,7 +152,7 @@ mod tests {
         "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIJ1hsZ3v/VpguoRK9JLsLMREScVpezJpGXA7rAMcrn9g\n-----END PRIVATE KEY-----\n";
 
     fn names() -> TenantNames {
-        TenantNames::of(&fixtures::tenant("name: acme", "tenantName: shop"))
+        TenantNames::of(&fixtures::tenant("name: acme", "tenantName: shop"), None)
     }
 
     fn stored() -> TenantReport {

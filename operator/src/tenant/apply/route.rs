@@ -23,9 +23,9 @@ use serde_json::json;
 use super::balancer::ShardLoad;
 use crate::{
     error::Error,
-    runtime::{caches::tenants::tenant_name, call_limiter::CallTarget, context::Context, key::key},
+    runtime::{call_limiter::CallTarget, context::Context, key::key},
     tenant::{
-        names::is_own,
+        names::{is_own, tenant_name},
         observe::{
             copies::{self, TenantCopy},
             input::ReconcileInput,
@@ -61,7 +61,7 @@ fn moves_of<'a>(cluster: &'a KvCluster, name: &'a str) -> impl Iterator<Item = &
 /// Returns the recorded shard, or the target of a committed move from there, so that a moved tenant does not depend on its source.
 fn expected_shard(cluster: &KvCluster, tenant: &Tenant) -> Option<u32> {
     let recorded = recorded_shard(tenant)?;
-    let name = tenant_name(tenant);
+    let name = tenant_name(tenant, cluster);
     let committed = moves_of(cluster, &name).find(|entry| entry.from == recorded && entry.phase == MovePhase::Finishing);
     Some(committed.map_or(recorded, |entry| entry.to))
 }
@@ -149,7 +149,7 @@ pub fn search_targets(cluster: &KvCluster, tenant: &Tenant) -> (Option<CallTarge
 
 /// Looks up a Tenant's name on the available shards that `target` selects.
 pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarget, tenant: &Tenant) -> Result<NameLocation, Error> {
-    let name = &tenant_name(tenant);
+    let name = &tenant_name(tenant, cluster);
     let (read_from, others): (Vec<u32>, Vec<u32>) = available_shards(cluster)
         .into_iter()
         .partition(|shard| target == CallTarget::All || target == CallTarget::Shard(*shard));

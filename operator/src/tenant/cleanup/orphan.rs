@@ -1,8 +1,9 @@
 //! Handles a tenant that the members serve but whose Tenant is not in the cache, because it was deleted or cannot be parsed.
 //!
 //! The tenant is released if its Tenant is deleted, and suspended if the cluster no longer allows its namespace. Caches can lag, so access
-//! is revoked only after a read from the API server. `maintenance.readOnly` applies too. Access is never widened here, because that needs
-//! the Tenant's spec. These steps also run below the floor: every release supports them, and no status could report that they wait.
+//! is revoked only after a read from the API server. Ceilings, overrides and `maintenance.readOnly` apply too. Nothing is widened here, because
+//! that needs the Tenant's spec. These steps also run below the floor: every release supports them, and no status could report that they
+//! wait.
 
 use kube::{
     Api,
@@ -15,10 +16,15 @@ use serde_json::Value;
 
 use crate::{
     error::Error,
+    runtime::{caches::triggers::ClusterChange, context::Context, key::key},
     tenant::{
         apply::members::{put, release},
-        observe::{input::confirm_cluster, members::ShardMembers},
+        observe::{
+            input::{Confirmation, confirm_cluster},
+            members::ShardMembers,
+        },
         shared::SharedState,
+        validate::resolve::{Settings, exceeds_policy},
     },
 };
 
@@ -26,7 +32,7 @@ use crate::{
 enum Step {
     Release,
     Suspend,
-    RefuseWrites,
+    Restrict,
 }
 
 pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &ShardMembers, stored: &TenantReport) -> Result<(), Error> {
@@ -40,6 +46,8 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
     match step {
         Step::Release => {
             release(members, stored, confirmation).await?;
+            // The next resync lists the data as retained.
+            shared.context.triggers.change(ClusterChange::TenantDeleted(key(cluster)));
             // A successor may have taken the tenant over since the check, and has to activate it again.
             let owner = stored.config.owner.split_once('/');
             let owner = owner.map(|(namespace, name)| (namespace.to_owned(), name.to_owned()));
@@ -47,18 +55,34 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
                 shared.context.triggers.tenant(ObjectRef::from_obj(&*successor));
             }
         }
-        Step::Suspend | Step::RefuseWrites => {
-            let mut request = TenantRequest::from(stored);
-            request.config.limits.access = if step == Step::Suspend {
-                Access::Suspended
-            } else {
-                Access::ReadOnly
-            };
-            put(members, &stored.name, &request, confirmation).await?;
-            let config = request.config;
-            tracing::info!(tenant = config.owner, access = ?config.limits.access, "restricted the access of an unreadable Tenant");
+        Step::Suspend | Step::Restrict => {
+            let mut settings = Settings::restricted(stored, cluster);
+            if step == Step::Suspend {
+                settings.limits.access = Access::Suspended;
+            }
+            store(members, stored, settings, confirmation).await?;
         }
     }
+    Ok(())
+}
+
+/// Lowers a served tenant to the cluster's policy without its Tenant, which is stuck in deletion or has not adopted it yet.
+pub async fn restrict(context: &Context, cluster: &KvCluster, members: &ShardMembers, stored: &TenantReport) -> Result<(), Error> {
+    if !cluster.spec.maintenance.paused
+        && exceeds_policy(stored, cluster)
+        && let Some(confirmation) = confirm_cluster(context, cluster).await?
+    {
+        store(members, stored, Settings::restricted(stored, cluster), confirmation).await?;
+    }
+    Ok(())
+}
+
+async fn store(members: &ShardMembers, stored: &TenantReport, settings: Settings, confirmation: Confirmation) -> Result<(), Error> {
+    let mut request = TenantRequest::from(stored);
+    request.config.limits = settings.limits;
+    request.weight = settings.weight;
+    put(members, &stored.name, &request, confirmation).await?;
+    tracing::info!(tenant = stored.config.owner, "restricted a tenant without the spec of its Tenant");
     Ok(())
 }
 
@@ -84,8 +108,7 @@ async fn next_step(shared: &SharedState, cluster: &KvCluster, stored: &TenantRep
         return Ok(Some(Step::Release));
     }
     if stored.config.limits.access == Access::Suspended || shared.consents.check(cluster, namespace).await?.is_ok() {
-        let is_capped = cluster.spec.maintenance.read_only && stored.config.limits.access == Access::ReadWrite;
-        return Ok(is_capped.then_some(Step::RefuseWrites));
+        return Ok(exceeds_policy(stored, cluster).then_some(Step::Restrict));
     }
     Ok(Some(Step::Suspend))
 }
@@ -127,10 +150,13 @@ mod tests {
             stored.config.limits.access = access;
             assert_eq!(next_step(&shared, &cluster, &stored).await.unwrap(), expected, "{from} {uid}");
         }
-        let frozen = cluster("maintenance: {readOnly: true}, tenancy: {allowedNamespaces: {from: All}}");
-        assert_eq!(
-            next_step(&shared, &frozen, &stored_tenant()).await.unwrap(),
-            Some(Step::RefuseWrites)
-        );
+        for policy in [
+            "maintenance: {readOnly: true}, tenancy: {allowedNamespaces: {from: All}}",
+            "tenancy: {allowedNamespaces: {from: All}, ceilings: {ttl: {max: 1h}}}",
+            "tenancy: {allowedNamespaces: {from: All}, overrides: [{tenant: acme, access: Suspended}]}",
+        ] {
+            let step = next_step(&shared, &cluster(policy), &stored_tenant()).await.unwrap();
+            assert_eq!(step, Some(Step::Restrict), "{policy}");
+        }
     }
 }

@@ -14,6 +14,7 @@ use super::consent::Consent;
 use crate::{
     error::Error,
     runtime::{
+        caches::tenants::cluster_of,
         context::Context,
         key::{Key, key},
     },
@@ -37,8 +38,8 @@ pub struct ReconcileInput<'a> {
 impl<'a> ReconcileInput<'a> {
     /// Builds the input from the caches. Fails if the cluster's consent cannot be determined.
     pub async fn cached(shared: &'a SharedState, tenant: Arc<Tenant>) -> Result<Self, Error> {
-        let names = TenantNames::of(&tenant);
-        let cluster = shared.context.caches.cluster(&names.cluster);
+        let cluster = shared.context.caches.cluster(&cluster_of(&tenant));
+        let names = TenantNames::of(&tenant, cluster.as_deref());
         let consent = match &cluster {
             Some(cluster) => shared.consents.check(cluster, &names.namespace).await?,
             None => Ok(()),
@@ -62,8 +63,8 @@ impl<'a> ReconcileInput<'a> {
         let Some(tenant) = tenant.filter(|live| live.uid() == self.tenant.uid()).map(Arc::new) else {
             return Ok(None);
         };
-        let names = TenantNames::of(&tenant);
-        let cluster = read_cluster(&shared.context, &names.cluster).await?;
+        let cluster = read_cluster(&shared.context, &cluster_of(&tenant)).await?;
+        let names = TenantNames::of(&tenant, cluster.as_deref());
         let consent = match &cluster {
             Some(cluster) => shared.consents.check_live(cluster, &names.namespace).await?,
             None => Ok(()),

@@ -2,15 +2,19 @@
 
 use kvfleet_api::{
     access::TenantAccess,
-    tenant::{Access, TenantConfig, TenantReport, TenantRequest, TenantState},
+    tenant::{Access, Eviction, TenantConfig, TenantReport, TenantRequest, TenantState},
 };
-use kvfleet_crds::KvCluster;
+use kvfleet_crds::{KvCluster, TenantSpec};
 
 use super::{
     input::PlanInput,
     rotation::{self, ValidTokens},
 };
-use crate::tenant::validate::{ValidatedTenant, grants, resolve, with_limits};
+use crate::tenant::validate::{
+    ValidatedTenant, grants,
+    resolve::{Settings, effective_access, exceeds_policy, resolve},
+    with_settings,
+};
 
 pub struct DesiredConfig {
     pub validated: ValidatedTenant,
@@ -33,23 +37,21 @@ impl DesiredConfig {
         }
     }
 
-    /// Returns the configuration of a rejected Tenant, which keeps its last accepted limits, weight and options. Access, credentials and
-    /// grants have no ceiling and follow the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended
-    /// and the spec is ignored.
+    /// Returns the configuration of a rejected Tenant, which is always within the cluster's policy. Access, credentials and grants follow
+    /// the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended and the spec is ignored.
     pub fn fallback(input: &PlanInput<'_>, cluster: &KvCluster, own: &TenantReport) -> Self {
-        let mut limits = own.config.limits.clone();
-        limits.access = Access::Suspended;
+        let mut settings = Settings::restricted(own, cluster);
+        settings.limits.access = Access::Suspended;
         let mut desired = DesiredConfig {
             validated: ValidatedTenant {
                 uid: own.config.uid.clone(),
-                options: own.options,
-                ..with_limits(input.tenant, cluster, limits, own.weight)
+                ..with_settings(input.tenant, cluster, settings)
             },
             tokens: ValidTokens::of(own),
             access: own.access.clone(),
         };
         if input.consent.is_ok() {
-            desired.validated.limits.access = resolve::effective_access(&input.tenant.spec, cluster);
+            desired.validated.settings = rejected_settings(&input.tenant.spec, cluster, own);
             desired.tokens = rotation::desired(input.tenant, Some(own), input.now);
             desired.access = grants::resolve_with(input.tenant, &own.access, input.passwords).access;
         }
@@ -66,15 +68,13 @@ impl DesiredConfig {
             cluster_generation: _,
             credential_generation: _,
             previous_credential_issued_at: _,
-            limits,
+            limits: _,
         } = &report.config;
         report.state == TenantState::Active
             && *uid == self.validated.uid
             && *owner == self.validated.owner
-            && *limits == self.validated.limits
+            && Settings::of(report) == self.validated.settings
             && report.access == self.access
-            && report.weight == self.validated.weight
-            && report.options == self.validated.options
             && ValidTokens::of(report) == self.tokens
     }
 
@@ -90,28 +90,38 @@ impl DesiredConfig {
             cluster_generation: validated.cluster_generation.max(own.map_or(0, |own| own.config.cluster_generation)),
             credential_generation: self.tokens.generation,
             previous_credential_issued_at: self.tokens.previous,
-            limits: validated.limits.clone(),
+            limits: validated.settings.limits.clone(),
         };
         TenantRequest {
             config,
             access: self.access.clone(),
-            weight: validated.weight,
-            options: validated.options,
+            weight: validated.settings.weight,
+            options: validated.settings.options,
         }
     }
+}
+
+/// Gives each field the lesser of its request and its ceiling. A spec with an invalid value keeps the stored settings, within the ceilings.
+fn rejected_settings(spec: &TenantSpec, cluster: &KvCluster, own: &TenantReport) -> Settings {
+    let resolved = resolve(spec, &own.name, cluster);
+    let mut settings = resolved.map_or_else(|_| Settings::restricted(own, cluster), |resolution| resolution.settings);
+    settings.limits.access = effective_access(spec.access.into(), &own.name, cluster);
+
+    // The quota may be lower than the manifest expects, so becoming a cache could evict records that the team wants to keep.
+    if !own.config.limits.evicts() {
+        settings.limits.eviction = Eviction::Reject;
+    }
+    settings
 }
 
 fn stored_access(own: Option<&TenantReport>) -> TenantAccess {
     own.map(|own| own.access.clone()).unwrap_or_default()
 }
 
-/// Whether the spec revokes access, a token or a grant that the members still accept.
+/// Whether the spec or the cluster's policy revokes access, a token, a grant or a limit that the members still allow.
 pub fn revokes(input: &PlanInput<'_>, cluster: &KvCluster, own: &TenantReport) -> bool {
     let spec = &input.tenant.spec;
-    let narrows = matches!(
-        (own.config.limits.access, resolve::effective_access(spec, cluster)),
-        (Access::ReadWrite, Access::ReadOnly | Access::Suspended) | (Access::ReadOnly, Access::Suspended)
-    );
+    let narrows = own.config.limits.access < spec.access.into() || exceeds_policy(own, cluster);
 
     let tokens = ValidTokens::of(own);
     let oldest = tokens.generation.saturating_sub(u64::from(tokens.previous.is_some()));

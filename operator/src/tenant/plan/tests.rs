@@ -8,7 +8,7 @@ use kvfleet_crds::conditions::Reason;
 use super::{rotation::ValidTokens, *};
 use crate::tenant::{
     fixtures::{cluster, stored_tenant, stored_with_grants, tenant},
-    validate::{password::Passwords, with_limits},
+    validate::{password::Passwords, resolve::Settings, with_settings},
 };
 
 const OPS: &str = "{name: ops, secretName: ops, admin: true}";
@@ -22,6 +22,9 @@ fn plan_for(facts: &str, spec: &str, stored: &TenantReport) -> Plan {
         .collect();
     let maintenance: Vec<String> = maintenance.iter().map(|field| format!("{field}: true")).collect();
     let mut cluster = cluster(&format!("maintenance: {{{}}}", maintenance.join(", ")));
+    if has("ceiling") {
+        cluster.spec.tenancy = serde_yaml::from_str("ceilings: {quota: {keys: 10}, weight: 50}").unwrap();
+    }
     cluster.status = has("old").then(|| serde_yaml::from_str("shards: [{index: 0, level: 10}, {index: 1, level: 9}]").unwrap());
     let tenant = tenant("name: acme, uid: u1", spec);
     let rejection = TenantRejection {
@@ -53,7 +56,7 @@ fn plan_for(facts: &str, spec: &str, stored: &TenantReport) -> Plan {
         ("restores-unknown", Err(failure())),
     ];
     let restore = restores.into_iter().find(|(fact, _)| has(fact));
-    let validated = with_limits(&tenant, &cluster, TenantLimits::default(), Weight::DEFAULT);
+    let validated = with_settings(&tenant, &cluster, Settings::default());
     let checks = Checks {
         verdict: if has("denied") || has("invalid") {
             Err(rejection)
@@ -75,8 +78,8 @@ fn describe(plan: &Plan) -> String {
         Plan::Fail(_) => "fail".to_owned(),
         Plan::Reject(_) => "reject".to_owned(),
         Plan::Store(_, Source::Spec) => "spec".to_owned(),
-        Plan::Store(desired, Source::Fallback(_)) => format!("fallback: {:?}", desired.validated.limits.access),
-        Plan::Store(desired, Source::Revocation(_)) => format!("revocation: {:?}", desired.validated.limits.access),
+        Plan::Store(desired, Source::Fallback(_)) => format!("fallback: {:?}", desired.validated.settings.limits.access),
+        Plan::Store(desired, Source::Revocation(_)) => format!("revocation: {:?}", desired.validated.settings.limits.access),
     }
 }
 
@@ -118,6 +121,7 @@ fn plan_follows_the_observation() {
         ("no-finalizer", "access: Suspended", "revocation: Suspended"),
         ("no-finalizer", "credentials: {minGeneration: 2}", "revocation: ReadWrite"),
         ("no-finalizer readOnly", "", "revocation: ReadOnly"),
+        ("no-finalizer ceiling", "", "revocation: ReadWrite"),
         ("no-finalizer denied", "", "revocation: Suspended"),
         ("no-finalizer denied busy", "", "skip"),
         ("no-finalizer paused", "access: Suspended", "fail"),
@@ -140,23 +144,27 @@ fn removed_grant_or_accepted_old_token_bypasses_the_finalizer() {
 }
 
 #[test]
-fn a_rejected_tenant_keeps_its_limits_and_is_suspended_without_consent() {
+fn a_rejected_tenant_stays_within_the_ceilings_and_is_suspended_without_consent() {
     let mut stored = stored_with_grants(OPS);
     stored.weight = Weight::MAX;
-    stored.options.raised_value_size = true;
-    let spec = "quota: {keys: 7}, weight: 2, access: ReadOnly, credentials: {minGeneration: 5}";
-    for (facts, access, generation, grants) in [("invalid", Access::ReadOnly, 5, 0), ("denied", Access::Suspended, 1, 1)] {
-        let Plan::Store(desired, _) = plan_for(facts, spec, &stored) else {
+    let spec = "weight: 2, access: ReadOnly, eviction: LeastRecentlyUsed, credentials: {minGeneration: 5}";
+    for (facts, quota, access, weight, generation, grants) in [
+        ("invalid ceiling", "{keys: 11}", Access::ReadOnly, 2, 5, 0),
+        ("invalid ceiling", "{keys: 7, storage: plenty}", Access::ReadOnly, 50, 5, 0),
+        ("denied ceiling", "{keys: 7}", Access::Suspended, 50, 1, 1),
+    ] {
+        let Plan::Store(desired, _) = plan_for(facts, &format!("{spec}, quota: {quota}"), &stored) else {
             panic!("nothing is stored if {facts}");
         };
+        // The tenant has not become a cache.
         let limits = TenantLimits {
             access,
+            quota_keys: 10,
             ..stored_tenant().config.limits
         };
-        assert_eq!(desired.validated.limits, limits);
+        assert_eq!(desired.validated.settings.limits, limits, "{facts} {quota}");
+        assert_eq!(desired.validated.settings.weight.get(), weight, "{facts} {quota}");
         assert_eq!((desired.tokens.generation, desired.access.grants.len()), (generation, grants));
-        assert_eq!(desired.validated.weight, Weight::MAX);
-        assert_eq!(desired.validated.options, stored.options);
     }
 }
 
@@ -167,9 +175,7 @@ fn only_relevant_changes_are_proposed() {
         uid: "u1".to_owned(),
         generation: 3,
         cluster_generation: 9,
-        limits: TenantLimits::default(),
-        weight: Weight::DEFAULT,
-        options: Default::default(),
+        settings: Settings::default(),
     };
     let desired = DesiredConfig {
         validated,

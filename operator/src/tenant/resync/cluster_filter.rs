@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use kvfleet_crds::{
     KvCluster, KvRestore,
-    cluster::{MovePhase, Tenancy, TlsMode},
+    cluster::{MovePhase, Purge, Tenancy, TenantOverride, TlsMode},
     names::ANNOTATION_ADOPT_PREFIX,
 };
 
@@ -25,6 +25,8 @@ pub struct ClusterFilter {
     summaries: HashMap<Key, ClusterSummary>,
     /// The tenant name of each move in status, and whether it is committed, by cluster.
     moves: HashMap<Key, BTreeSet<(String, bool)>>,
+    /// The entries of `tenancy.overrides`, by cluster.
+    overrides: HashMap<Key, Vec<TenantOverride>>,
     /// The number of promoted tenants, by cluster.
     promoted: HashMap<Key, u64>,
 }
@@ -33,7 +35,7 @@ pub struct ClusterFilter {
 #[derive(PartialEq)]
 struct ClusterSummary {
     uid: Option<String>,
-    /// Without the pins, which do not affect a placed Tenant until it has moved.
+    /// Without the overrides, which affect single Tenants, and the pins, which do not affect a placed Tenant until it has moved.
     tenancy: Option<Tenancy>,
     is_paused: bool,
     is_below_floor: bool,
@@ -43,7 +45,10 @@ struct ClusterSummary {
     cluster_id: Option<String>,
     /// The mode, the endpoint and the CA bundle, which go into Secrets.
     tls: Option<(TlsMode, Option<String>, Option<String>)>,
+    external_url: Option<String>,
     redis: Option<RedisPort>,
+    /// A request starts a resync, and its result ends the wait of a Tenant.
+    pending_purge: Option<Purge>,
     /// The names of the OIDC issuers.
     issuers: Vec<String>,
     /// The annotations that consent to an adoption, with their values.
@@ -69,6 +74,7 @@ impl ClusterFilter {
     pub fn handle_change(&mut self, shared: &SharedState, key: &Key) -> bool {
         let cluster = shared.context.caches.cluster(key);
         self.requeue_moved(shared, key, cluster.as_deref());
+        let has_new_overrides = self.requeue_overridden(shared, key, cluster.as_deref());
         let restores = cluster.as_ref().and_then(|_| shared.context.caches.restores_of(key));
         let restores = restores.unwrap_or_default();
         let summary = ClusterSummary::of(cluster.as_deref(), &restores);
@@ -81,7 +87,7 @@ impl ClusterFilter {
         let before = self.summaries.get(key);
         if before == Some(&summary) {
             // The resync requeues only the Tenants that a promotion has committed so far.
-            return has_promoted;
+            return has_promoted || has_new_overrides;
         }
         shared.signers.forget(key);
         let group = |summary: &ClusterSummary| {
@@ -102,6 +108,24 @@ impl ClusterFilter {
         };
         shared.requeue_tenants(key, None);
         true
+    }
+
+    /// Requeues only the Tenants whose override has changed, so that a throttle waits for no other Tenant. Returns whether any has.
+    fn requeue_overridden(&mut self, shared: &SharedState, key: &Key, cluster: Option<&KvCluster>) -> bool {
+        let before = self.overrides.remove(key).unwrap_or_default();
+        let after = cluster.map(|cluster| cluster.spec.tenancy.overrides.clone()).unwrap_or_default();
+        let has_changed = before != after;
+        if has_changed {
+            let removed = before.iter().filter(|entry| !after.contains(entry));
+            for entry in after.iter().filter(|entry| !before.contains(entry)).chain(removed) {
+                shared.requeue_tenants(key, Some(&entry.tenant));
+            }
+        }
+
+        if !after.is_empty() {
+            self.overrides.insert(key.clone(), after);
+        }
+        has_changed
     }
 
     /// Requeues only the Tenants whose move was committed or is no longer listed, so that emptying a shard takes two reconciles for each.
@@ -127,6 +151,7 @@ impl ClusterSummary {
         ClusterSummary {
             uid: cluster.and_then(ResourceExt::uid),
             tenancy: cluster.map(|cluster| Tenancy {
+                overrides: Vec::new(),
                 placement: Vec::new(),
                 ..cluster.spec.tenancy.clone()
             }),
@@ -139,7 +164,9 @@ impl ClusterSummary {
             tls: status
                 .and_then(|status| status.tls.as_ref())
                 .map(|tls| (tls.mode, tls.endpoint.clone(), tls.ca_bundle.clone())),
+            external_url: cluster.and_then(|cluster| cluster.spec.service.external_url.clone()),
             redis: cluster.map(RedisPort::of),
+            pending_purge: cluster.and_then(KvCluster::pending_purge).cloned(),
             issuers: issuers.map(|issuer| issuer.name.clone()).collect(),
             adoptions: annotations
                 .filter(|(key, _)| key.starts_with(ANNOTATION_ADOPT_PREFIX))

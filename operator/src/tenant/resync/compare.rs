@@ -1,7 +1,7 @@
 //! Compares the tenants that a cluster's members store with its Tenant objects, using one `GET /admin/tenants` per shard.
 //!
 //! A stored tenant without a Tenant is released, which covers deletions that no watch reported. Only Tenants whose usage, shard or
-//! stored configuration has changed are requeued. Data is never deleted here.
+//! stored configuration has changed are requeued. Data is deleted only for `maintenance.purge`.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -9,6 +9,7 @@ use std::{
 };
 
 use futures::future::join_all;
+use k8s_openapi::jiff::Timestamp;
 use kvfleet_api::tenant::{Access, TenantReport, TenantState};
 use kvfleet_crds::{
     KvCluster, Tenant,
@@ -16,10 +17,9 @@ use kvfleet_crds::{
 };
 
 use crate::{
-    error::Error,
+    error::{Error, chain},
     floor,
     runtime::{
-        caches::tenants::tenant_name,
         call_limiter::CallTarget,
         context::Context,
         key::{Key, reference},
@@ -27,17 +27,21 @@ use crate::{
     tenant::{
         apply::route::{self, availability},
         cleanup::{duplicate, finalizer, orphan},
-        names::{is_own, owner},
+        names::{is_own, owner, tenant_name},
         observe::{
             applied::ShardKey,
             copies::{self, TenantCopy},
             members::ShardMembers,
         },
+        retained::{self, purge},
         shared::SharedState,
         status::{has_usage_changed, stats::TenantStats},
-        validate::grants,
+        validate::{grants, resolve::exceeds_policy},
     },
 };
+
+/// The time after which a deletion counts as stuck.
+const DELETION_SECONDS: i64 = 5;
 
 pub struct ResyncResult {
     /// Whether any Tenant was requeued.
@@ -99,8 +103,14 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
             listing.by_name.entry(&report.name).or_default().push(TenantCopy { shard, report });
         }
         shared.limiter.record_success(cluster_key, CallTarget::Shard(shard));
+        retained::record(context, &cluster, shard, tenants);
     }
     let mut has_changes = requeue_outdated(shared, cluster_key, &cluster, &mut listing);
+    // A purge that fails must not delay the release of other tenants.
+    if let Err(error) = Box::pin(purge::run(context, &cluster, &lists)).await {
+        tracing::warn!(namespace = cluster_key.0, name = cluster_key.1, error = %chain(&error), "cannot purge yet");
+        has_changes = true;
+    }
     for (members, tenants) in &lists {
         for report in tenants {
             let copy = TenantCopy {
@@ -115,6 +125,9 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
             let result = match current {
                 _ if !copy.is_served() => continue,
                 Some(current) => Box::pin(duplicate::release(context, &cluster, members, *current)).await,
+                None if listing.unattended.contains(&(copy.shard, name)) => {
+                    Box::pin(orphan::restrict(context, &cluster, members, report)).await
+                }
                 None if listing.claimed.contains(&(copy.shard, name)) => continue,
                 None => Box::pin(orphan::reconcile(shared, &cluster, members, report)).await,
             };
@@ -135,6 +148,8 @@ struct Listing<'a> {
     by_name: HashMap<&'a str, Vec<TenantCopy<'a>>>,
     /// The shard and the name of each copy that has a Tenant.
     claimed: HashSet<(u32, &'a str)>,
+    /// The claimed copies whose Tenant's reconcile may never store a configuration.
+    unattended: HashSet<(u32, &'a str)>,
 }
 
 impl<'a> Listing<'a> {
@@ -154,13 +169,16 @@ fn requeue_outdated(shared: &SharedState, cluster_key: &Key, cluster: &KvCluster
         let Some(tenant) = &context.caches.tenant(&key).filter(|tenant| !has_only_foreign_finalizers(tenant)) else {
             continue;
         };
-        let name = tenant_name(tenant);
+        let name = tenant_name(tenant, cluster);
         let is_allowed = shared.consents.is_allowed(cluster, &key.0);
         let found = listing.copies(&name).to_vec();
         for copy in &found {
             let stored = copy.report;
-            if stored.config.owner == owner(tenant) && (is_own(tenant, stored) || may_inherit(tenant, stored) && is_allowed) {
+            if stored.config.owner == owner(tenant) && (is_own(tenant, stored) || may_inherit(tenant) && is_allowed) {
                 listing.claimed.insert((copy.shard, &stored.name));
+                if !is_own(tenant, stored) || is_stuck_in_deletion(tenant) {
+                    listing.unattended.insert((copy.shard, &stored.name));
+                }
             }
         }
         let is_unlisted =
@@ -178,6 +196,8 @@ fn requeue_outdated(shared: &SharedState, cluster_key: &Key, cluster: &KvCluster
             .is_some_and(|(location, recorded)| location != recorded);
         let is_outdated = match (is_allowed, is_deferred) {
             (true, _) if has_moved => true,
+            // Status has no revision while the Tenant is rejected, so this is the only sign of limits that a restore has brought.
+            (_, false) if own.is_some_and(|own| exceeds_policy(own, cluster)) => true,
             (true, false) => needs_reconcile(tenant, own, holder) || copy.is_some_and(|own| have_grants_drifted(tenant, own.report)),
             // During a pause and below the floor, only the usage in status can be updated.
             (true, true) => own.is_some_and(|own| has_usage_changed(tenant, own)),
@@ -226,16 +246,22 @@ fn have_grants_drifted(tenant: &Tenant, own: &TenantReport) -> bool {
     grants::resolve(tenant, &own.access).access != own.access
 }
 
-/// Whether a successor has yet to take over the tokens of `stored` or revoke them. Releasing the tenant meanwhile would interrupt its
+/// Whether a successor has yet to take over its predecessor's tokens or revoke them. Releasing the tenant meanwhile would interrupt its
 /// clients. A successor that is rejected, fails or is being deleted does not delay the release.
-fn may_inherit(successor: &Tenant, stored: &TenantReport) -> bool {
+fn may_inherit(successor: &Tenant) -> bool {
     let accepted = successor
         .status
         .as_ref()
         .and_then(|status| find(&status.conditions, ConditionType::ACCEPTED));
     let is_waiting = accepted
         .is_none_or(|accepted| accepted.status == ConditionStatus::Unknown.as_str() && accepted.reason != Reason::APPLY_FAILED.as_str());
-    is_waiting && successor.metadata.deletion_timestamp.is_none() && tenant_name(successor) == stored.name
+    is_waiting && successor.metadata.deletion_timestamp.is_none()
+}
+
+/// A normal deletion is left alone, because a write could create the tenant again after its destruction.
+fn is_stuck_in_deletion(tenant: &Tenant) -> bool {
+    let deleted_at = tenant.metadata.deletion_timestamp.as_ref();
+    deleted_at.is_some_and(|at| Timestamp::now().as_second() - at.0.as_second() >= DELETION_SECONDS)
 }
 
 /// Returns whether a deleted Tenant is held only by other controllers' finalizers. Consent and revocation no longer reach it, so it counts

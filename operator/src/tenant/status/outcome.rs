@@ -6,7 +6,7 @@ use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     Tenant,
     conditions::Reason,
-    tenant::{CredentialsStatus, GrantState, GrantStatus},
+    tenant::{CredentialsStatus, GrantState, GrantStatus, LimitStatus},
 };
 
 use crate::{
@@ -32,6 +32,8 @@ pub struct StatusReport {
     pub acceptance: Acceptance,
     /// The stored tenant that belongs to this Tenant, possibly of an earlier generation.
     pub stored: Option<Box<TenantReport>>,
+    /// `None` if this reconcile could not read the stored limits.
+    pub limits: Option<Vec<LimitStatus>>,
     /// The shard that holds `stored`.
     pub shard: u32,
     /// Whether `stored` is the current generation, and which members do not enforce it yet.
@@ -110,6 +112,7 @@ impl ApplyOutcome {
             report: StatusReport {
                 acceptance,
                 stored,
+                limits: None,
                 shard: 0,
                 progress: ConfigProgress::NotStored,
                 credentials: previous_credentials(tenant, names),

@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use kvfleet_api::tenant::TenantReport;
 
-use super::outcome::{ApplyOutcome, ConfigProgress, StatusReport};
+use super::{
+    limits,
+    outcome::{ApplyOutcome, ConfigProgress, StatusReport},
+};
 use crate::{
     error::Error,
     tenant::{
-        observe::fetch::TenantObservation,
+        observe::{fetch::TenantObservation, input::ReconcileInput},
         plan::Source,
         validate::{acceptance::Acceptance, rejection::TenantRejection},
     },
@@ -62,8 +65,12 @@ pub fn failed(observed: &TenantObservation<'_>, error: Error) -> ApplyOutcome {
 /// `fallback` is the configuration that was stored instead of the spec, if any.
 pub fn rejected(observed: &TenantObservation<'_>, mut rejection: TenantRejection, fallback: Option<StoredTenant>) -> ApplyOutcome {
     if observed.consent.is_ok() || observed.cluster.is_none() {
+        let over_quota = fallback.as_ref().is_some_and(|stored| stored.over_quota);
         let stored = fallback.map(|stored| stored.report).or_else(|| own(observed));
-        return not_stored(observed, Acceptance::Rejected(rejection), stored);
+        return ApplyOutcome {
+            over_quota,
+            ..not_stored(observed, Acceptance::Rejected(rejection), stored)
+        };
     }
 
     // Without consent, the Tenant gets no usage data and no new Secret.
@@ -96,7 +103,13 @@ fn accepted(observed: &TenantObservation<'_>, stored: StoredTenant) -> ApplyOutc
 }
 
 fn not_stored(observed: &TenantObservation<'_>, acceptance: Acceptance, stored: Option<Box<TenantReport>>) -> ApplyOutcome {
-    let mut outcome = ApplyOutcome::new(acceptance, stored, &observed.input.tenant, &observed.input.names);
+    let ReconcileInput { tenant, names, .. } = observed.input;
+    let is_new = tenant.status.as_ref().is_none_or(|status| status.quota.is_none());
+    let cluster = observed.cluster.as_ref().filter(|_| stored.is_some() || is_new);
+    let limits = cluster.map(|cluster| limits::list(&tenant.spec, &names.tenant, cluster, stored.as_deref()));
+
+    let mut outcome = ApplyOutcome::new(acceptance, stored, tenant, names);
+    outcome.report.limits = limits;
     outcome.report.shard = observed.lookup.shard().unwrap_or_default();
     outcome
 }

@@ -15,7 +15,7 @@ fn tenant(status: Option<TenantStatus>) -> Tenant {
 }
 
 fn build_status(tenant: &Tenant, report: &StatusReport, now: &Time) -> TenantStatus {
-    status(tenant, &TenantNames::of(tenant), report, now)
+    status(tenant, &TenantNames::of(tenant, None), report, now)
 }
 
 fn with_usage(storage: u64, keys: u64) -> api::TenantReport {
@@ -33,6 +33,7 @@ fn ready_report() -> StatusReport {
     StatusReport {
         acceptance: Acceptance::Accepted,
         stored: Some(Box::new(with_usage(127, 4))),
+        limits: None,
         progress: ConfigProgress::Enforced,
         credentials: CredentialsState::Written,
         token: None,
@@ -197,7 +198,7 @@ fn quota_pressure_is_throttled_with_the_usage_and_leaves_ready_alone() {
 fn quota_pressure_outlasts_an_outage_but_not_the_consent() {
     let full = tenant(Some(status_writes(1, |_| (100, 10)).1));
     let has_pressure = |acceptance| {
-        let outcome = ApplyOutcome::new(acceptance, None, &full, &TenantNames::of(&full));
+        let outcome = ApplyOutcome::new(acceptance, None, &full, &TenantNames::of(&full, None));
         pressure::reported(&build_status(&full, &outcome.report, &time("2026-01-02T00:00:00Z"))).is_some()
     };
     assert!(has_pressure(Acceptance::Unknown("refused".to_owned())));
@@ -215,7 +216,12 @@ fn pressure_that_begins_within_a_step_needs_a_reconcile() {
 fn status_hides_the_cluster_from_a_tenant_without_consent() {
     let now = time("2026-01-01T00:00:00Z");
     let ready = tenant(Some(build_status(&tenant(None), &ready_report(), &now)));
-    let outcome = ApplyOutcome::new(rejected(Reason::NAMESPACE_NOT_ALLOWED), None, &ready, &TenantNames::of(&ready));
+    let outcome = ApplyOutcome::new(
+        rejected(Reason::NAMESPACE_NOT_ALLOWED),
+        None,
+        &ready,
+        &TenantNames::of(&ready, None),
+    );
     let status = build_status(&ready, &outcome.report, &now);
     assert_eq!(
         (status.endpoint, status.applied_revision, status.quota, status.usage),

@@ -1,74 +1,126 @@
 //! Resolves a Tenant's limits, weight and options from its spec and its cluster. [`Policies`] has the rules for each field.
 
+use std::collections::BTreeMap;
+
 use kvfleet_api::tenant::{
-    Access, DefaultConsistency, Eviction, TenantLimits, TenantOptions, Weight,
-    policy::{Policies, PolicyError, Unit},
+    Access, DefaultConsistency, Eviction, TenantLimits, TenantOptions, TenantReport, Weight,
+    policy::{LimitSource, Policies, PolicyError, Unit, WEIGHT},
 };
 use kvfleet_crds::{
     KvCluster, TenantSpec,
+    cluster::Naming,
     conditions::Reason,
     tenant::{self, TenantPolicy},
 };
 
 use super::rejection::TenantRejection;
 
-/// Returns the effective limits of a Tenant.
+/// The part of a tenant's configuration that the cluster's policy bounds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Settings {
+    pub limits: TenantLimits,
+    pub weight: Weight,
+    pub options: TenantOptions,
+}
+
+/// The result of [`resolve`].
+pub struct Resolution {
+    /// They are within the cluster's policy, whatever the spec requests.
+    pub settings: Settings,
+    pub sources: BTreeMap<&'static str, LimitSource>,
+    /// Names the first field above its ceiling.
+    pub excess: Option<TenantRejection>,
+}
+
+impl Resolution {
+    /// Returns the settings, or [`Reason::EXCEEDS_CEILING`].
+    pub fn accept(self) -> Result<Settings, TenantRejection> {
+        self.excess.map_or(Ok(self.settings), Err)
+    }
+}
+
+impl Settings {
+    pub fn of(stored: &TenantReport) -> Self {
+        Settings {
+            limits: stored.config.limits.clone(),
+            weight: stored.weight,
+            options: stored.options,
+        }
+    }
+
+    /// Returns the stored settings, lowered to the cluster's policy. It is for a tenant whose spec cannot be used, so it raises nothing.
+    pub fn restricted(stored: &TenantReport, cluster: &KvCluster) -> Self {
+        let policies = cluster_policies(&stored.name, cluster);
+        let mut settings = Settings::of(stored);
+        policies.restrict(&mut settings.limits);
+        settings.limits.access = effective_access(settings.limits.access, &stored.name, cluster);
+
+        let max_weight = policies.bound(WEIGHT, Unit::Count).and_then(Weight::new);
+        settings.weight = settings.weight.min(max_weight.unwrap_or(Weight::MAX));
+        settings
+    }
+}
+
+/// Whether the members store a value that the cluster's policy does not allow.
+pub fn exceeds_policy(stored: &TenantReport, cluster: &KvCluster) -> bool {
+    Settings::restricted(stored, cluster) != Settings::of(stored)
+}
+
+/// Resolves the settings of the tenant `name`.
 ///
 /// # Errors
-/// [`Reason::EXCEEDS_CEILING`] names the first field above its ceiling. [`Reason::INVALID_SPEC`] reports a value that the schema should
-/// have rejected.
-pub fn resolve(spec: &TenantSpec, cluster: &KvCluster) -> Result<TenantLimits, TenantRejection> {
+/// [`Reason::INVALID_SPEC`] reports a value that the schema should have rejected.
+pub fn resolve(spec: &TenantSpec, name: &str, cluster: &KvCluster) -> Result<Resolution, TenantRejection> {
     let built_in = if cluster.spec.redis.enabled {
         TenantLimits::default_with_redis()
     } else {
         TenantLimits::default()
     };
-    let mut limits = policies(spec, cluster).resolve(&built_in).map_err(rejection)?;
-    limits.access = effective_access(spec, cluster);
+    let policies = policies(spec, name, cluster);
+    let resolved = policies.resolve(&built_in).map_err(rejection)?;
+    let weight = Weight::new(resolved.weight).ok_or_else(|| {
+        let problem = format!("it must be {}", Weight::EXPECTED);
+        rejection(PolicyError::Invalid { path: WEIGHT, problem })
+    })?;
+
+    let mut limits = resolved.limits;
+    limits.access = effective_access(spec.access.into(), name, cluster);
     limits.eviction = match spec.eviction {
         tenant::Eviction::Reject => Eviction::Reject,
         tenant::Eviction::LeastRecentlyUsed => Eviction::LeastRecentlyUsed,
     };
-    Ok(limits)
-}
 
-/// Returns the effective weight of a Tenant.
-///
-/// # Errors
-/// The same as [`resolve`].
-pub fn weight(spec: &TenantSpec, cluster: &KvCluster) -> Result<Weight, TenantRejection> {
-    let path = "weight";
-    let resolved = policies(spec, cluster).resolve_field(path, Unit::Count, Some(Weight::DEFAULT.get().into()));
-    resolved.map_err(rejection)?.and_then(Weight::new).ok_or_else(|| {
-        let problem = format!("it must be {}", Weight::EXPECTED);
-        rejection(PolicyError::Invalid { path, problem })
-    })
-}
-
-/// Returns the options of a Tenant whose effective limits are `limits`.
-pub fn options(spec: &TenantSpec, cluster: &KvCluster, limits: &TenantLimits) -> TenantOptions {
     let mut options = TenantOptions::default();
-    if !policies(spec, cluster).sets_value_size() {
-        options = TenantOptions::for_default_value_size(limits);
+    if !policies.sets_value_size() {
+        options = TenantOptions::for_default_value_size(&limits);
     }
     options.consistency = match spec.consistency {
         None | Some(tenant::ReadConsistency::Linearizable) => DefaultConsistency::Linearizable,
         Some(tenant::ReadConsistency::Leader) => DefaultConsistency::Leader,
     };
-    options
+
+    Ok(Resolution {
+        settings: Settings { limits, weight, options },
+        sources: resolved.sources,
+        excess: resolved.excess.map(rejection),
+    })
 }
 
-/// Returns the access mode that the members must enforce.
-pub fn effective_access(spec: &TenantSpec, cluster: &KvCluster) -> Access {
-    match spec.access {
-        tenant::Access::ReadWrite if cluster.spec.maintenance.read_only => Access::ReadOnly,
-        tenant::Access::ReadWrite => Access::ReadWrite,
-        tenant::Access::ReadOnly => Access::ReadOnly,
-        tenant::Access::Suspended => Access::Suspended,
-    }
+/// Returns the strictest of the requested access, the tenant's override and `maintenance.readOnly`.
+pub fn effective_access(requested: Access, name: &str, cluster: &KvCluster) -> Access {
+    let maintenance = cluster.spec.maintenance.read_only.then_some(Access::ReadOnly);
+    imposed_access(name, cluster)
+        .into_iter()
+        .chain(maintenance)
+        .fold(requested, Access::max)
 }
 
-fn policies(spec: &TenantSpec, cluster: &KvCluster) -> Policies {
+/// Returns the access in the override of the tenant `name`.
+pub fn imposed_access(name: &str, cluster: &KvCluster) -> Option<Access> {
+    cluster.spec.tenancy.override_of(name)?.access.map(Access::from)
+}
+
+pub fn policies(spec: &TenantSpec, name: &str, cluster: &KvCluster) -> Policies {
     let own = TenantPolicy {
         quota: spec.quota.clone(),
         limits: spec.limits.clone(),
@@ -78,8 +130,23 @@ fn policies(spec: &TenantSpec, cluster: &KvCluster) -> Policies {
     };
     Policies {
         own: own.values(),
-        defaults: cluster.spec.tenancy.defaults.values(),
-        ceilings: cluster.spec.tenancy.ceilings.values(),
+        ..cluster_policies(name, cluster)
+    }
+}
+
+fn cluster_policies(name: &str, cluster: &KvCluster) -> Policies {
+    let tenancy = &cluster.spec.tenancy;
+    let mut ceilings = tenancy.ceilings.values();
+    // Weights are relative, so a team that raises its own takes capacity from the others.
+    if tenancy.naming() == Naming::Namespaced {
+        let default = tenancy.defaults.weight.unwrap_or(Weight::DEFAULT.get());
+        ceilings.entry(WEIGHT.to_owned()).or_insert(default.to_string());
+    }
+    Policies {
+        defaults: tenancy.defaults.values(),
+        ceilings,
+        overrides: tenancy.override_of(name).map(|entry| entry.policy.values()).unwrap_or_default(),
+        ..Policies::default()
     }
 }
 
@@ -110,6 +177,14 @@ mod tests {
 
     fn spec(yaml: &str) -> TenantSpec {
         serde_yaml::from_str(&format!("{{clusterRef: {{name: prod}}, {yaml}}}")).unwrap()
+    }
+
+    fn accepted(spec: &TenantSpec, cluster: &KvCluster) -> Result<Settings, TenantRejection> {
+        super::resolve(spec, "acme", cluster)?.accept()
+    }
+
+    fn resolve(spec: &TenantSpec, cluster: &KvCluster) -> Result<TenantLimits, TenantRejection> {
+        accepted(spec, cluster).map(|settings| settings.limits)
     }
 
     /// Returns a cluster with this `tenancy`.
@@ -148,8 +223,7 @@ mod tests {
             ("limits: {maxValueSize: 8Mi}", "", false),
         ] {
             let cluster = format!("redis: {{enabled: true}}, tenancy: {{{tenancy}}}");
-            let limits = resolve_in(own, &cluster);
-            let options = options(&spec(own), &crate::tenant::fixtures::cluster(&cluster), &limits);
+            let options = accepted(&spec(own), &crate::tenant::fixtures::cluster(&cluster)).unwrap().options;
             assert_eq!(options.raised_value_size, is_raised, "{own} {tenancy}");
         }
     }
@@ -167,8 +241,7 @@ mod tests {
                 false,
             ),
         ] {
-            let limits = resolve_in(own, cluster);
-            let options = options(&spec(own), &crate::tenant::fixtures::cluster(cluster), &limits);
+            let options = accepted(&spec(own), &crate::tenant::fixtures::cluster(cluster)).unwrap().options;
             assert_eq!((options.consistency, options.raised_value_size), (consistency, is_raised), "{own}");
         }
     }
@@ -294,7 +367,7 @@ mod tests {
 
     #[test]
     fn weight_follows_the_defaults_and_ceilings() {
-        let resolved = |own: &str, cluster: &str| weight(&spec(own), &tenancy(cluster));
+        let resolved = |own: &str, cluster: &str| accepted(&spec(own), &tenancy(cluster)).map(|settings| settings.weight);
         for (own, cluster, expected) in [
             ("", "", 1),
             ("", "ceilings: {weight: 10}", 1),
@@ -303,6 +376,8 @@ mod tests {
             ("weight: 1", "defaults: {weight: 5}", 1),
             ("weight: 10", "ceilings: {weight: 10}", 10),
             ("weight: 100", "", 100),
+            ("weight: 5", "naming: Namespaced, defaults: {weight: 5}", 5),
+            ("weight: 9", "naming: Namespaced, ceilings: {weight: 9}", 9),
         ] {
             assert_eq!(resolved(own, cluster).unwrap().get(), expected, "{own} {cluster}");
         }
@@ -313,6 +388,7 @@ mod tests {
                 Reason::EXCEEDS_CEILING,
                 "at most 10 (tenancy.ceilings.weight)",
             ),
+            ("weight: 2", "naming: Namespaced", Reason::EXCEEDS_CEILING, "at most 1 "),
             ("weight: 0", "", Reason::INVALID_SPEC, "from 1 to 100"),
             ("weight: 101", "", Reason::INVALID_SPEC, "from 1 to 100"),
         ] {

@@ -56,7 +56,7 @@ pub fn tls_mode(cluster: &Value) -> &str {
 }
 
 pub fn check_tenant_applied(state: &SimState, tenant: &Value) -> Result<()> {
-    let name = tenant.name();
+    let name = tenant.text("/status/tenantName");
     let spec = &tenant["spec"];
     let stored = state.stored_tenant(name);
     ensure!(
@@ -80,7 +80,11 @@ pub fn check_tenant_applied(state: &SimState, tenant: &Value) -> Result<()> {
         ("/access", "access"),
         ("/eviction", "eviction"),
     ] {
-        ensure_matches(spec.at(field), &limits[limit], limit)?;
+        // `policy_model` checks the fields that an override sets.
+        let is_overridden = |entry: &Value| entry["source"] == "Override" && entry["name"] == field[1..].replace('/', ".");
+        if !tenant.items("/status/limits").any(is_overridden) {
+            ensure_matches(spec.at(field), &limits[limit], limit)?;
+        }
     }
     Ok(())
 }

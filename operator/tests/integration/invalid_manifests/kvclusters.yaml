@@ -659,6 +659,30 @@ spec:
     size: 1Gi
   otlp: {endpoint: "http://collector"}
 ---
+# case: cluster-override-with-a-namespace
+# expect: tenancy.overrides[].tenant must be the Tenant's status.tenantName
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage:
+    size: 1Gi
+  tenancy:
+    overrides: [{tenant: shop/cache, access: Suspended}]
+---
+# case: cluster-override-with-an-unknown-unit
+# expect: quota.storage must be a whole number of bytes
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage:
+    size: 1Gi
+  tenancy:
+    overrides: [{tenant: cache, quota: {storage: 10GB}}]
+---
 # case: cluster-pod-annotation-reserved
 # expect: podAnnotations may not set kvfleet.dev/ annotations
 apiVersion: kvfleet.dev/v1alpha1
@@ -1285,6 +1309,26 @@ metadata:
 spec:
   storage: {size: 1Gi}
   schedulerName: "my scheduler"
+---
+# case: cluster-external-url-in-clear-text
+# expect: service.externalUrl must be https://
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage: {size: 1Gi}
+  service: {externalUrl: "http://kv.example.org"}
+---
+# case: cluster-external-url-with-path
+# expect: service.externalUrl must be https://
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage: {size: 1Gi}
+  service: {externalUrl: "https://kv.example.org/kv"}
 ---
 # case: cluster-node-port-without-type
 # expect: service.nodePorts needs traffic from outside

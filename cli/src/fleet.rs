@@ -8,6 +8,7 @@ pub mod moves;
 pub mod page;
 pub mod quotas;
 pub mod related;
+pub mod retained;
 mod shards;
 mod status;
 pub mod summary;

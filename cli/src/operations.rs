@@ -7,6 +7,7 @@ mod ownership;
 mod placement;
 mod plan;
 mod promote;
+mod purge;
 mod restart;
 mod restore;
 mod standby;
@@ -23,6 +24,8 @@ pub enum Command {
     Failover(failover::Args),
     /// Move a tenant to another shard, and wait until that shard serves it
     Move(placement::Args),
+    /// Destroy the data that is retained from a deleted Tenant
+    Purge(purge::Args),
     /// Restart the members one at a time, and follow the rollout
     Restart(restart::Args),
     /// Show the state, recovery points and drills of backups, and the lag of standbys
@@ -38,6 +41,7 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
         Command::Plan(args) => Box::pin(plan::run(args, context)).await,
         Command::Failover(args) => Box::pin(failover::run(args, context)).await,
         Command::Move(args) => Box::pin(placement::run(args, context)).await,
+        Command::Purge(args) => Box::pin(purge::run(args, context)).await,
         Command::Restart(args) => Box::pin(restart::run(args, context)).await,
         Command::Backups(args) => Box::pin(backups::run(args, context)).await,
         Command::Restore(args) => Box::pin(restore::run(args, context)).await,

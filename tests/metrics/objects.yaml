@@ -5,6 +5,7 @@ KvCluster:
     conditions: &conditions
     - &ready {type: Ready, status: "False", reason: ClusterHibernated, message: "", lastTransitionTime: &time "2026-01-01T00:00:00Z"}
     moves: [{id: "1", tenant: acme, from: 0, to: 1, phase: Copying}]
+    retainedTenants: [{name: old, owner: default/old, shard: 0, storage: 1Ki, since: *time, id: "1"}]
 Tenant:
   spec: {clusterRef: {name: example}, eviction: LeastRecentlyUsed}
   status:

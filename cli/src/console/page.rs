@@ -17,6 +17,7 @@ mod moves;
 mod observed;
 mod record;
 mod restore;
+mod retained;
 mod slowlog;
 mod standby;
 mod tenant;

@@ -30,6 +30,14 @@ def tenant(name, cluster_name):
     return resource("Tenant", name, {"clusterRef": {"name": cluster_name}, "grants": grants}, status)
 
 
+def test_cluster_page_lists_retained_data(api, namespace, status_reader, open_console):
+    entry = {"name": "cache", "owner": "shop/cache", "shard": 0, "storage": "500Ki", "since": "2026-01-01T00:00:00Z", "id": "0123abcd"}
+    api.apply(namespace, cluster("alpha", retainedTenants=[entry]))
+    page = open_console(status_reader, path=f"/?q={namespace}")
+    page.locator("#clusters a.row").click()
+    expect(page.locator("#retained td")).to_have_text(["cache", "shop/cache", "0", re.compile("500"), re.compile("ago")])
+
+
 def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace, status_reader, open_console):
     api.apply(namespace, cluster("alpha"), cluster("beta", DEGRADED, shards=[shard("beta", ready=2)]), cluster("gamma", UNAVAILABLE))
     page = open_console(status_reader, path=f"/?q={namespace}")

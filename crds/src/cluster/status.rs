@@ -10,6 +10,7 @@ use super::{
     moves::MoveStatus,
     pods::PodDefaults,
     rebuild::RebuildStatus,
+    retained::{PurgeStatus, RetainedTenant, RetainedTotal},
     rollout::{Rollout, WindowStatus},
     storage::VolumeChangeStatus,
     switchover::SwitchoverStatus,
@@ -109,6 +110,14 @@ pub struct KvClusterStatus {
     /// The number of tenants on this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenants: Option<u32>,
+
+    /// The 100 largest tenants whose data is retained without a Tenant, largest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub retained_tenants: Vec<RetainedTenant>,
+
+    /// The result of the last `maintenance.purge`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub purge: Option<PurgeStatus>,
 }
 
 /// One Raft group.
@@ -158,6 +167,10 @@ pub struct ShardStatus {
     /// The number of tenants on this shard. Set only with several shards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenants: Option<u32>,
+
+    /// The data that this shard retains without a Tenant. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retained: Option<RetainedTotal>,
 
     /// The conditions of this shard. Set only with several shards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

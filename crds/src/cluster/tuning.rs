@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{rollout::Window, switchover::Switchover};
+use super::{retained::Purge, rollout::Window, switchover::Switchover};
 use crate::{duration::Duration, quantity::Quantity, rules};
 
 /// Timing and batching of the replication between members.
@@ -234,6 +234,12 @@ pub struct Maintenance {
     /// `SwitchedOver` or `SwitchoverRefused`. To repeat a refused request, remove it first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub switchover: Option<Switchover>,
+
+    /// Destroys the retained data of one tenant. `kubectl kv purge` sets it.
+    ///
+    /// It affects only the data with the given ids, so applying it again has no effect. The result is in `status.purge`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub purge: Option<Purge>,
 
     /// The window for member restarts. Default: any time.
     ///

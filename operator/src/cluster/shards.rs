@@ -32,7 +32,7 @@ use super::{
     status::{
         events,
         merge::{ShardPart, merge},
-        report,
+        report, retained,
         write::{WrittenStatus, current, version, write_merged},
     },
     validate::validate,
@@ -142,6 +142,7 @@ impl Shards {
             ..merge(&parts, &before, cluster.spec.replicas, &now)
         };
         self.moves.amend(cluster, poll.as_ref(), &before, &mut status, &now);
+        retained::amend(&mut status, context.retained.get(cluster), &now);
         if status != self.status(cluster) {
             write_merged(context, cluster, &mut self.written, status.clone()).await?;
         }

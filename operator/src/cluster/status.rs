@@ -15,6 +15,7 @@ pub mod merge;
 mod overcommit;
 mod quorum_loss;
 mod rebuild;
+pub mod retained;
 mod volumes;
 pub mod write;
 
@@ -124,11 +125,14 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         initial_restore: previous.initial_restore.clone(),
         most_shards: previous.most_shards,
         moves: previous.moves.clone(),
+        retained_tenants: previous.retained_tenants.clone(),
+        purge: previous.purge.clone(),
         shards: vec![ShardStatus {
             index: observed.shard,
             // `merge` fills in both.
             tenants: None,
             conditions: Vec::new(),
+            retained: old_shard.and_then(|shard| shard.retained.clone()),
             formation,
             bootstrap_id: old_shard.and_then(|shard| shard.bootstrap_id.clone()),
             rebuild: rebuild::record(observed),

@@ -1,6 +1,7 @@
 //! The [`Context`] shared by all controllers: the Lease-guarded client, caches, admin clients and event recorder.
 
 pub mod events;
+pub mod retained;
 pub mod signed_tenants;
 pub mod terminating;
 
@@ -16,6 +17,7 @@ use kvfleet_crds::KvCluster;
 
 use self::{
     events::{EventData, Recorder},
+    retained::RetainedReports,
     signed_tenants::SignedTenants,
     terminating::TerminatingNamespaces,
 };
@@ -53,6 +55,7 @@ pub struct Context {
     pub externally_granted: Locked<BTreeSet<Key>>,
     /// The clusters on which the Tenant controller has seen a move that status does not list.
     pub unlisted_moves: Locked<BTreeSet<Key>>,
+    pub retained: RetainedReports,
     pub signed_tenants: SignedTenants,
     pub metrics: Metrics,
     pub terminating: TerminatingNamespaces,
@@ -77,6 +80,7 @@ impl Context {
             issuers: IssuerCache::default(),
             externally_granted: Locked::default(),
             unlisted_moves: Locked::default(),
+            retained: RetainedReports::default(),
             signed_tenants: SignedTenants::default(),
             applied: AppliedCache::default(),
             terminating: TerminatingNamespaces::default(),
@@ -142,6 +146,7 @@ impl Context {
                 .lock()
                 .retain(|cluster| self.caches.cluster(cluster).is_some());
             self.unlisted_moves.lock().retain(|cluster| self.caches.cluster(cluster).is_some());
+            self.retained.prune(|cluster| self.caches.cluster(cluster)?.metadata.uid.clone());
             self.terminating.prune();
         }
     }

@@ -6,14 +6,19 @@ use kvfleet_crds::{
     quantity::Quantity,
 };
 
-use crate::cluster::observe::{Observed, volumes::Volumes};
+use crate::cluster::{
+    observe::{Observed, volumes::Volumes},
+    shard::shard,
+};
 
 const MIB: u64 = 1 << 20;
 
 /// Keeps the reported condition until the Tenants have been listed, so that a restart of the operator does not repeat its event.
 pub fn observation(observed: &Observed) -> Option<Observation> {
+    let retained = shard(&observed.status).and_then(|own| own.retained.as_ref()?.storage.bytes().ok());
+    let retained = retained.unwrap_or(0);
     let message = match observed.infra.quota_bytes {
-        Some(quotas) => message(&observed.cluster.spec.storage, Volumes::of(observed).smallest(), quotas)?,
+        Some(quotas) => message(&observed.cluster.spec.storage, Volumes::of(observed).smallest(), quotas, retained)?,
         None => find(&observed.status.conditions, ConditionType::QUOTAS_EXCEED_STORAGE)?
             .message
             .clone(),
@@ -26,15 +31,16 @@ pub fn observation(observed: &Observed) -> Option<Observation> {
     ))
 }
 
-/// Compares the sum of a shard's quotas with the largest size that its volumes have, or may grow to.
-fn message(storage: &Storage, volume_bytes: Option<u64>, quotas: u64) -> Option<String> {
+/// Compares the sum of a shard's quotas and retained bytes with the largest size that its volumes have, or may grow to.
+fn message(storage: &Storage, volume_bytes: Option<u64>, quotas: u64, retained: u64) -> Option<String> {
+    let needed = quotas.saturating_add(retained);
     let grown = storage.auto_grow.as_ref().and_then(|growth| growth.max.bytes().ok());
     let size = [storage.size.bytes().ok(), volume_bytes, grown].into_iter().flatten().max()?;
-    if quotas <= capacity(size) {
+    if needed <= capacity(size) {
         return None;
     }
 
-    let advised = Quantity::from(quotas.saturating_mul(3).div_ceil(1 << 30).saturating_mul(1 << 30));
+    let advised = Quantity::from(needed.saturating_mul(3).div_ceil(1 << 30).saturating_mul(1 << 30));
     let advised = advised.as_str();
     let remedy = if storage.is_in_memory() {
         format!("use a cluster with a spec.storage.size of {advised}")
@@ -43,11 +49,18 @@ fn message(storage: &Storage, volume_bytes: Option<u64>, quotas: u64) -> Option<
     } else {
         format!("raise spec.storage.size to {advised}")
     };
-    let [quotas, size, capacity] = [quotas, size, capacity(size)].map(Quantity::approximate);
+    let retained = match retained {
+        0 => String::new(),
+        bytes => format!(
+            " and {} of retained data (status.retainedTenants)",
+            Quantity::approximate(bytes).as_str()
+        ),
+    };
+    let [needed, size, capacity] = [needed, size, capacity(size)].map(Quantity::approximate);
     Some(format!(
-        "the Tenants' storage quotas add up to {}, but a volume of {} holds at most about {}, and a full volume refuses the writes of all \
-         its tenants: lower the quotas, or {remedy}",
-        quotas.as_str(),
+        "the Tenants' storage quotas{retained} add up to {}, but a volume of {} holds at most about {}, and a full volume refuses the \
+         writes of all its tenants: lower the quotas, or {remedy}",
+        needed.as_str(),
         size.as_str(),
         capacity.as_str()
     ))
@@ -66,7 +79,7 @@ mod tests {
 
     fn warning(storage: &str, volume_mib: Option<u64>, quotas_mib: u64) -> Option<String> {
         let storage = serde_yaml::from_str(storage).unwrap();
-        message(&storage, volume_mib.map(|size| size * MIB), quotas_mib * MIB)
+        message(&storage, volume_mib.map(|size| size * MIB), quotas_mib * MIB, 0)
     }
 
     #[test]

@@ -23,6 +23,7 @@ use crate::{
             members::ShardMembers,
         },
         plan::{Source, config::DesiredConfig},
+        retained::purge::awaits_purge,
         shared::SharedState,
         status::stored::{StoreResult, StoredTenant},
         validate::rejection::TenantRejection,
@@ -43,6 +44,10 @@ pub async fn store(observed: &TenantObservation<'_>, desired: &DesiredConfig, so
         return Err(not_reached());
     };
     let stored = stored.as_deref();
+    if stored.is_some_and(|stored| awaits_purge(cluster, stored)) {
+        let cause = "the KvCluster has a pending purge of this tenant's retained data";
+        return Ok(StoreResult::Unavailable(cause.to_owned()));
+    }
     let members = &match stored {
         Some(_) => members.clone(),
         None => route::assign(input, cluster).await?,

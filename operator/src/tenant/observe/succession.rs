@@ -8,6 +8,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::{Api, ResourceExt};
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     KvCluster, KvRestore,
     conditions::{ConditionType, find},
@@ -46,15 +47,19 @@ pub async fn is_of_earlier_namespace(observed: &TenantObservation<'_>) -> Result
         return Ok(false);
     }
 
+    Ok(!follows_restore(created_at, restored_at(context, cluster, stored).await?))
+}
+
+/// Returns when a KvRestore or restored volumes brought the tenant to this cluster, in Unix seconds.
+pub async fn restored_at(context: &Context, cluster: &KvCluster, stored: &TenantReport) -> Result<Option<i64>, Error> {
+    let issued_at = i64::try_from(stored.credential_issued_at).unwrap_or_default();
     let restores = restores::of_cluster(context, cluster).await?;
-    let cluster_namespace_at = namespace_created_at(context, &names.cluster.0).await?;
-    let is_restored = restores.iter().any(|restore| has_created(restore, &names.tenant, issued_at));
-    let restored_at = if is_restored {
-        Some(issued_at)
-    } else {
-        volumes_restored_at(cluster, cluster_namespace_at, issued_at)
-    };
-    Ok(!follows_restore(created_at, restored_at))
+    if restores.iter().any(|restore| has_created(restore, &stored.name, issued_at)) {
+        return Ok(Some(issued_at));
+    }
+
+    let cluster_namespace_at = namespace_created_at(context, &cluster.namespace().unwrap_or_default()).await?;
+    Ok(volumes_restored_at(cluster, cluster_namespace_at, issued_at))
 }
 
 /// Whether `one` is certainly later than `other`. Both are Unix seconds, from different clocks.
@@ -63,7 +68,7 @@ fn is_after(one: i64, other: i64) -> bool {
 }
 
 /// A restore brings a tenant to new namespaces on purpose, so only their names can identify them.
-fn follows_restore(namespace_created_at: i64, restored_at: Option<i64>) -> bool {
+pub fn follows_restore(namespace_created_at: i64, restored_at: Option<i64>) -> bool {
     restored_at.is_some_and(|restored_at| namespace_created_at <= restored_at.saturating_add(RESTORE_GRACE_SECONDS))
 }
 

@@ -12,6 +12,7 @@ mod options;
 pub mod redis;
 mod requests;
 mod retry;
+mod route;
 mod session;
 mod tenant;
 mod transport;

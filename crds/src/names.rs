@@ -187,6 +187,11 @@ impl ClusterNames {
         format!("{}-move", self.cluster)
     }
 
+    /// The pod that relays connections to the data port. The chart creates it for each entry of `relays`.
+    pub fn relay_pod(&self) -> String {
+        format!("{}-relay-0", self.cluster)
+    }
+
     /// The PodMonitor of the members of all shards.
     pub fn pod_monitor(&self) -> String {
         self.cluster.clone()

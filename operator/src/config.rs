@@ -34,6 +34,15 @@ pub enum Command {
         #[arg(long, env = "KVFLEET_HOOK_JOB", hide = true)]
         job: Option<String>,
     },
+    /// Copy TCP connections to the data port of a cluster. The chart runs it for each entry of `relays`.
+    Relay {
+        /// The host and the port of the cluster's Service.
+        #[arg(long)]
+        to: String,
+        /// The address to listen on. A port-forward connects to loopback.
+        #[arg(long, default_value = "127.0.0.1:8080")]
+        listen: SocketAddr,
+    },
     /// Print the steps that applying a KvCluster would cause. Uses your kubeconfig, and changes nothing.
     Plan {
         /// The manifest; `-` for standard input.

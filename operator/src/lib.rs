@@ -18,6 +18,7 @@ mod http_server;
 pub mod kvbackup;
 pub mod lift_finalizers;
 pub mod logging;
+pub mod relay;
 pub mod restore;
 pub mod runtime;
 pub mod tenant;

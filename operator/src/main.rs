@@ -12,7 +12,7 @@ use kvfleet_operator::{
     cluster::preview::preview,
     config::{Arguments, Command, Config},
     error::chain,
-    lift_finalizers, logging, run,
+    lift_finalizers, logging, relay, run,
     runtime::api_client,
 };
 use kvfleet_units::encoding;
@@ -41,12 +41,14 @@ async fn main() -> anyhow::Result<()> {
         }
     };
 
-    let kubernetes = kube::Config::infer()
-        .await
-        .context("cannot find an API server: run in a pod, or set KUBECONFIG")?;
     match command.unwrap_or(Command::Run) {
-        Command::Run => run(Config::new(common, arguments)?, kubernetes, shutdown).await?,
+        Command::Run => run(Config::new(common, arguments)?, kubernetes().await?, shutdown).await?,
+        Command::Relay { to, listen } => tokio::select! {
+            result = relay::run(listen, &to) => result.with_context(|| format!("cannot listen on {listen}"))?,
+            () = shutdown => {}
+        },
         Command::Plan { filename, namespace } => {
+            let kubernetes = kubernetes().await?;
             let name = format!("{} (--filename)", filename.display());
             let bytes = read_file_or_stdin(&filename).with_context(|| format!("cannot read {name}"))?;
             let manifest = encoding::decode(&bytes).map_err(|problem| anyhow::anyhow!("{name} {problem}"))?;
@@ -61,10 +63,10 @@ async fn main() -> anyhow::Result<()> {
                 () = shutdown => anyhow::bail!("stopped before the plan was complete"),
             }
         }
-        Command::CheckDefinitions => check::crds(&kubernetes.try_into()?, check::TIMEOUT).await?,
-        Command::Check => check::installation(&kubernetes.try_into()?, &Config::new(common, arguments)?, check::TIMEOUT).await?,
+        Command::CheckDefinitions => check::crds(&kubernetes().await?.try_into()?, check::TIMEOUT).await?,
+        Command::Check => check::installation(&kubernetes().await?.try_into()?, &Config::new(common, arguments)?, check::TIMEOUT).await?,
         Command::LiftFinalizers { job } => {
-            let client = api_client::for_command(kubernetes)?;
+            let client = api_client::for_command(kubernetes().await?)?;
             let lifted = tokio::select! {
                 lifted = lift_finalizers::run_with_retries(&client, &common.watch_namespaces) => lifted?,
                 () = shutdown => anyhow::bail!("stopped before all Tenants were processed"),
@@ -76,6 +78,11 @@ async fn main() -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+async fn kubernetes() -> anyhow::Result<kube::Config> {
+    let config = kube::Config::infer().await;
+    config.context("cannot find an API server: run in a pod, or set KUBECONFIG")
 }
 
 fn read_file_or_stdin(path: &Path) -> io::Result<Vec<u8>> {

@@ -33,8 +33,15 @@ pub(super) enum Traffic {
 pub(super) struct Location {
     /// `…/api/v1/tenants/<name>`.
     pub url: Url,
-    /// PEM text. Without it, the system's roots apply.
-    pub ca: Option<String>,
+    pub trust: Trust,
+}
+
+/// The CAs that may have issued the server's certificate. Bundles are PEM text.
+pub(super) enum Trust {
+    System,
+    Only(String),
+    /// For a published address, which leads either to the members or to a proxy with a public certificate.
+    SystemAnd(String),
 }
 
 /// Parses the URL of a tenant or of a server. `tenant` is the expected name, if it is known.
@@ -99,7 +106,25 @@ impl Location {
         };
         let endpoint = tls_endpoint.or_else(|| status?.endpoint.clone());
         let url = parse_endpoint(&endpoint.ok_or_else(|| not_provisioned(tenant))?, name)?;
-        Ok(Location { url, ca })
+        let trust = ca.map_or(Trust::System, Trust::Only);
+        Ok(Location { url, trust })
+    }
+
+    /// Reads the address that the cluster's owner has published. Returns `None` if the Secret has none.
+    pub(super) fn published(secret: &Secret, tenant: Option<&str>) -> Result<Option<Self>> {
+        let Some(endpoint) = secret_text(secret, "externalEndpoint") else {
+            return Ok(None);
+        };
+        // The user has not chosen this address, so no credential goes there in clear text.
+        let url = parse_endpoint(&endpoint, tenant).ok().filter(|url| url.scheme() == "https");
+        let url = url.ok_or_else(|| {
+            let secret = secret.name_any();
+            Error::other(format!(
+                "externalEndpoint in Secret {secret} is not an https URL of the tenant; use --endpoint"
+            ))
+        })?;
+        let trust = secret_text(secret, "ca.crt").map_or(Trust::System, Trust::SystemAnd);
+        Ok(Some(Location { url, trust }))
     }
 
     /// Returns the tenant's name, unless only the token knows it.
@@ -140,20 +165,25 @@ impl Location {
         if tunnel.is_some() || self.is_loopback() {
             builder = builder.no_proxy();
         }
-        let unusable =
-            || Error::usage("--ca-file is not a bundle of PEM certificates; use the Secret's `ca.crt`, or `data-ca.crt` of `kvnode certs`");
-        if let Some(pem) = &self.ca {
-            // A bundle that was copied from a manifest may be indented.
-            let pem = pem.lines().map(str::trim).collect::<Vec<_>>().join("\n");
-            let roots = Certificate::from_pem_bundle(pem.as_bytes()).ok().filter(|roots| !roots.is_empty());
-            builder = builder.tls_certs_only(roots.ok_or_else(unusable)?);
-        } else if url.scheme() == "http" {
+        builder = match &self.trust {
+            Trust::Only(pem) => builder.tls_certs_only(parse_bundle(pem)?),
+            Trust::SystemAnd(pem) => builder.tls_certs_merge(parse_bundle(pem)?),
             // Loading the system's roots takes time, and fails if there are none.
-            builder = builder.tls_certs_only([]);
-        }
+            Trust::System if url.scheme() == "http" => builder.tls_certs_only([]),
+            Trust::System => builder,
+        };
         let failed = |error| Error::other(format!("cannot set up TLS: {}; pass the CA with --ca-file", root_cause(&error)));
         Ok((builder.build().map_err(failed)?, url))
     }
+}
+
+fn parse_bundle(pem: &str) -> Result<Vec<Certificate>> {
+    // A bundle that was copied from a manifest may be indented.
+    let pem = pem.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let roots = Certificate::from_pem_bundle(pem.as_bytes()).ok().filter(|roots| !roots.is_empty());
+    roots.ok_or_else(|| {
+        Error::usage("--ca-file is not a bundle of PEM certificates; use the Secret's `ca.crt`, or `data-ca.crt` of `kvnode certs`")
+    })
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub struct ShardMembers {
 }
 
 impl ShardMembers {
-    /// Reads a resource of the tenant from each pod of its shard. Returns `None` for a connection to `--endpoint`, which knows no pods.
+    /// Reads a resource of the tenant from each pod of its shard. Returns `None` for a connection that knows no pods.
     pub async fn read<T: DeserializeOwned>(
         &mut self,
         tenant: &TenantConnection,

@@ -20,9 +20,10 @@ use tokio::sync::{Mutex, OnceCell};
 
 use super::{
     kubernetes::Kubernetes,
-    location::{Location, Traffic, cluster_of, not_provisioned, parse_endpoint, secret_text},
-    options::{ConnectOptions, GivenToken, NO_TIMEOUT, Need, retry_timeout},
+    location::{Location, Traffic, Trust, not_provisioned, parse_endpoint, secret_text},
+    options::{ConnectOptions, GivenToken, NO_TIMEOUT, retry_timeout},
     retry::{Attempts, fetch, send},
+    route::{self, Route},
     session::SessionFiles,
     tunnel::Tunnel,
 };
@@ -81,7 +82,7 @@ impl TenantConnection {
         options.check_direct()?;
         let location = Location {
             url: parse_endpoint(&options.endpoint().unwrap_or_default(), options.tenant.as_deref())?,
-            ca: options.given_ca()?,
+            trust: options.given_ca()?.map_or(Trust::System, Trust::Only),
         };
         let session = SessionFiles::of(location.url.as_str());
         let missing = "--endpoint needs a token: pass --token-file, set KVFLEET_TOKEN, or run `kubectl kv login`";
@@ -93,7 +94,7 @@ impl TenantConnection {
         TenantConnection::new(location, None, credential, session, options)
     }
 
-    /// Connects to a Tenant through a port-forward, or at `--endpoint`.
+    /// Connects to a Tenant at `--endpoint`, or else on the first [`Route`] that is open to the user.
     pub async fn of_tenant(kubernetes: &Kubernetes, tenant: &Tenant, options: &ConnectOptions) -> Result<Self> {
         let namespace = tenant.namespace().unwrap_or_default();
         let secret = match secret_name(tenant, options.grant.as_deref()) {
@@ -101,7 +102,7 @@ impl TenantConnection {
             Err(error) => Err(error),
         };
         let mut location = Location::of_tenant(kubernetes, tenant, secret.as_ref().ok()).await?;
-        location.ca = options.given_ca()?.or(location.ca);
+        let given_ca = options.given_ca()?;
         let endpoint = options.endpoint();
         let session = if let Some(endpoint) = &endpoint {
             location.url = parse_endpoint(endpoint, location.tenant())?;
@@ -114,19 +115,27 @@ impl TenantConnection {
         } else {
             own_credential(options, session.as_ref())?
         };
-        let credential = own.unwrap_or_else(|| match secret.and_then(|secret| Ok((secret.name_any(), token_of(&secret)?))) {
-            Ok((name, token)) => Credential::Secret(Box::new(SecretToken {
-                kubernetes: kubernetes.clone(),
-                namespace,
-                name,
-                cached: Mutex::new((Instant::now(), token)),
-            })),
-            Err(error) => Credential::Missing(error),
-        });
-        let tunnel = match endpoint {
-            Some(_) => None,
-            None => Some(open_tunnel(kubernetes, tenant, &credential, options.need).await?),
-        };
+        let credential = own.unwrap_or_else(
+            || match secret.clone().and_then(|secret| Ok((secret.name_any(), token_of(&secret)?))) {
+                Ok((name, token)) => Credential::Secret(Box::new(SecretToken {
+                    kubernetes: kubernetes.clone(),
+                    namespace,
+                    name,
+                    cached: Mutex::new((Instant::now(), token)),
+                })),
+                Err(error) => Credential::Missing(error),
+            },
+        );
+
+        let mut tunnel = None;
+        if endpoint.is_none() {
+            let route = Box::pin(route::choose(kubernetes, tenant, secret.as_ref().ok(), options.need)).await;
+            match route.map_err(|error| with_denied_secret(error, &credential))? {
+                Route::Forwarded(opened) => tunnel = Some(opened),
+                Route::Published(published) => location = published,
+            }
+        }
+        location.trust = given_ca.map_or(location.trust, Trust::Only);
         TenantConnection::new(location, tunnel, credential, session, options)
     }
 
@@ -223,9 +232,11 @@ impl TenantConnection {
     /// Returns a client with a current token, which retries for `--request-timeout`. Call it again after a 401.
     pub async fn client(&self) -> Result<Client> {
         let client = Client::with_http(self.0.url.as_str(), &self.0.token().await?, self.0.http.clone())?;
+        // The members may have the previous release, and `--request-timeout` alone limits an attempt.
+        let client = client.without_sequences().with_attempt_timeout(Duration::MAX);
         // The client limits its attempts and its retries together, and retries must end.
         let client = if self.0.timeout == NO_TIMEOUT {
-            client
+            client.without_retries()
         } else {
             client.with_retries(self.0.timeout)
         };
@@ -273,10 +284,10 @@ impl TenantConnection {
         }
     }
 
-    /// Lists the pods of the tenant's shard. Returns `None` for a connection to `--endpoint`.
+    /// Lists the pods of the tenant's shard. Returns `None` unless the connection is forwarded to the members.
     pub(super) async fn shard_pods(&self) -> Result<Option<Vec<String>>> {
         match &self.0.tunnel {
-            Some(tunnel) => tunnel.shard_pods().await.map(Some),
+            Some(tunnel) => tunnel.shard_pods().await,
             None => Ok(None),
         }
     }
@@ -449,19 +460,13 @@ fn token_of(secret: &Secret) -> Result<String> {
     secret_text(secret, "token").ok_or_else(|| Error::new(ErrorKind::Denied, message()))
 }
 
-async fn open_tunnel(kubernetes: &Kubernetes, tenant: &Tenant, credential: &Credential, need: Need) -> Result<Tunnel> {
-    let (namespace, cluster) = cluster_of(tenant);
-    let shard = tenant.status.as_ref().and_then(|status| status.shard).unwrap_or(0);
-    let mut error = match Tunnel::to_members(kubernetes, &namespace, cluster, shard, need).await {
-        Err(error) if error.kind == ErrorKind::Denied => error,
-        result => return result,
-    };
-    error.message.push_str(", or an address of the cluster for --endpoint");
-    // Both permissions are named, so that the user has to ask for them only once.
+/// Names both missing permissions, so that the user has to ask for them only once.
+fn with_denied_secret(mut error: Error, credential: &Credential) -> Error {
     if let Credential::Missing(other) = credential
         && other.kind == ErrorKind::Denied
+        && error.kind == ErrorKind::Denied
     {
         error.message = format!("{other}; {error}");
     }
-    Err(error)
+    error
 }

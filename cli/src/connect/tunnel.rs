@@ -104,17 +104,17 @@ impl Tunnel {
         self.address
     }
 
-    /// Lists the pods of the preferred shard by name, whether they are ready or not.
-    pub(super) async fn shard_pods(&self) -> Result<Vec<String>> {
+    /// Lists the pods of the preferred shard by name, whether they are ready or not. Returns `None` for a tunnel to one pod.
+    pub(super) async fn shard_pods(&self) -> Result<Option<Vec<String>>> {
         let forwarder = &self.forwarder;
         let (cluster, shard) = match &forwarder.target {
-            Target::Pod(pod) => return Ok(vec![pod.clone()]),
+            Target::Pod(_) => return Ok(None),
             Target::Members { cluster, shard, .. } => (cluster, shard.to_string()),
         };
 
         let pods = forwarder.pods(cluster).await?;
         let is_of_shard = |pod: &&Pod| pod.labels().get(names::LABEL_SHARD).is_none_or(|label| *label == shard);
-        Ok(pods.iter().filter(is_of_shard).map(ResourceExt::name_any).collect())
+        Ok(Some(pods.iter().filter(is_of_shard).map(ResourceExt::name_any).collect()))
     }
 
     /// Opens another tunnel, to the same port of `pod`.

@@ -18,6 +18,17 @@ pub struct Service {
     #[serde(default, rename = "type")]
     pub type_: ServiceType,
 
+    /// The https address at which clients outside Kubernetes reach the data port, such as `https://kv.example.org`. Default: none.
+    ///
+    /// Each Tenant's Secret gets it as `externalEndpoint`, which `kubectl kv` uses. The operator's certificate includes its host. The field
+    /// exposes nothing: set `type`, or create an Ingress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::rule(
+        r"self.matches(r'^https://[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(:[1-9][0-9]{0,4})?/?$')",
+        "service.externalUrl must be https:// with a host name in lower case or an IPv4 address, and no path: https://kv.example.org:8080",
+    )))]
+    pub external_url: Option<String>,
+
     /// Annotations of the Service, such as those that a load balancer reads. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
@@ -73,6 +84,13 @@ pub struct Service {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2), inner(length(max = 4)))]
     pub ip_families: Vec<IpFamily>,
+}
+
+impl Service {
+    /// Returns the host of `externalUrl`.
+    pub fn external_host(&self) -> Option<&str> {
+        self.external_url.as_ref()?.strip_prefix("https://")?.split([':', '/']).next()
+    }
 }
 
 /// The node ports of the client Service.

@@ -67,6 +67,33 @@ pub fn own_ca_is_served(state: &SimState) -> Result<()> {
 }
 
 #[tokio::test]
+async fn external_url_reaches_the_secrets_and_the_certificate() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    run.edit_cluster(json!({ "service": { "externalUrl": "https://192.0.2.7:30080/" } }))
+        .await?;
+    run.wait_for("the Secret has the address", &|_| {
+        tenant_file(&run, "externalEndpoint").is_ok_and(|url| url == "https://192.0.2.7:30080/api/v1/tenants/acme")
+    })
+    .await?;
+    run.wait_for("members serve a certificate for its host", &|state| {
+        state.processes.values().all(|process| {
+            let [certificate, key, authority] = ["data.crt", "data.key", "data-ca.crt"].map(|name| file(&process.certificates, name));
+            kvfleet_identity::ServerCertificate::from_pem(&certificate, &key, &authority).is_ok_and(|served| served.covers("192.0.2.7"))
+        })
+    })
+    .await?;
+    run.wait_until(&own_ca_is_served).await?;
+    ensure!(run.state.borrow().starts == 3, "a member was restarted");
+
+    run.edit_cluster(json!({ "service": { "externalUrl": null } })).await?;
+    run.wait_for("the Secret has no address", &|_| {
+        tenant_file(&run, "externalEndpoint").is_ok_and(|url| url.is_empty())
+    })
+    .await
+}
+
+#[tokio::test]
 #[ignore = "slow"]
 async fn users_certificate_replaces_the_own_one_and_back() -> Result<()> {
     let fleet = Fleet::start().await?;

@@ -74,11 +74,10 @@ impl SecretManager<'_> {
         let authority = self.ensure_data_authority().await?;
         let now = self.observed.now.as_second();
         let trusted: Vec<Certificate> = Certificate::all_in(&authority.pair().certificate).take(1).collect();
-        let hosts = own_hosts(
-            &self.validated.names,
-            &self.validated.namespace,
-            &self.observed.cluster.spec.tls.dns_names,
-        );
+        let spec = &self.observed.cluster.spec;
+        let mut dns_names = spec.tls.dns_names.clone();
+        dns_names.extend(spec.service.external_host().map(str::to_owned));
+        let hosts = own_hosts(&self.validated.names, &self.validated.namespace, &dns_names);
         if let Some(served) = served.filter(|served| is_current(served, &trusted, &hosts, now)) {
             return Ok(served.clone());
         }

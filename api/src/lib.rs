@@ -36,8 +36,10 @@ pub mod header {
     pub const EXPIRES: &str = "kv-expires";
     /// Compare-and-set for proxies that weaken entity tags. 0 means that the record must be absent.
     pub const IF_REVISION: &str = "kv-if-revision";
-    /// Identifies a POST or PATCH across retries, so that it is executed only once.
+    /// Identifies a write across retries, so that it is executed only once.
     pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
+    /// Numbers the requests that reuse one `Idempotency-Key`, from 1. A member stores only the latest of them.
+    pub const SEQUENCE: &str = "kv-sequence";
     /// The request's timeout, as a duration (`500ms`, `2s`).
     pub const TIMEOUT: &str = "kv-timeout";
     /// The responding member. Sent if the request has `Prefer: kv-details`.

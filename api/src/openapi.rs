@@ -341,7 +341,7 @@ fn record_schemas() -> Value {
     let object = |required: &[&str], properties: Value| json!({"type": "object", "required": required, "properties": properties});
     let strict = |required: &[&str], properties: Value| json!({"type": "object", "required": required, "properties": properties, "additionalProperties": false});
     let list = |schema: &str| json!({"type": "array", "items": reference(schema)});
-    let condition = json!({"revision": number(), "exists": {"type": "boolean"}});
+    let condition = json!({"revision": number(), "create_revision": number(), "exists": {"type": "boolean"}});
     let strings = || json!({"type": "array", "items": text(), "description": "The elements to push, in order."});
     // No schema has a `default`: generated clients would send it with every request, even where the field is not allowed.
     let pop_count = || json!({"type": "integer", "minimum": 1, "maximum": 1_000, "description": "Maximum number to pop. Defaults to 1."});
@@ -400,8 +400,10 @@ fn record_schemas() -> Value {
             "problem": reference("Problem"),
             "initial": {
                 "type": "boolean",
-                "description": "Streams only: the initial records are incomplete, so do not resume here. An end with this flag has no revision.",
+                "description": "Streams only: a current record instead of a change, so do not resume here. An end with this flag has no revision.",
             },
+            "value_omitted": {"type": "boolean", "description": "The item of this put lacks its value."},
+            "whole": {"type": "boolean", "description": "The events before this bookmark give exactly the records at its revision."},
         })),
         "Changes": object(&["changes", "revision"], json!({"changes": list("Change"), "revision": number()})),
         "Count": object(&["count", "revision"], json!({
@@ -450,7 +452,9 @@ fn record_schemas() -> Value {
             "key": text(), "status": {"type": "integer"}, "revision": revision(), "code": text(), "detail": text(), "value": text(),
             "count": number(), "values": {"type": "array", "items": text()},
         })),
-        "Batch": strict(&["ops"], json!({"atomic": {"type": "boolean", "description": "Defaults to true."}, "ops": list("Operation")})),
+        "Batch": strict(&["ops"], json!({
+            "atomic": {"type": "boolean", "description": "Defaults to true."}, "if": list("Check"), "ops": list("Operation"),
+        })),
         "BatchAnswer": object(&["revision", "results", "updated"], json!({
             "revision": nullable("integer"), "results": list("Done"), "updated": {"type": "array", "items": text()},
         })),
@@ -464,7 +468,10 @@ fn record_schemas() -> Value {
         "RangeLeft": object(&["left"], json!({
             "left": number(), "more": {"type": "boolean", "description": "Whether more records are left than were counted."},
         })),
-        "Check": strict(&["key"], json!({"key": {"type": "string", "minLength": 1}, "revision": condition["revision"], "exists": condition["exists"]})),
+        "Check": strict(&["key"], json!({
+            "key": {"type": "string", "minLength": 1}, "revision": condition["revision"], "create_revision": condition["create_revision"],
+            "exists": condition["exists"],
+        })),
         "Transaction": strict(&[], json!({"if": list("Check"), "then": list("Operation"), "else": list("Operation")})),
         "TransactionAnswer": object(&["succeeded", "revision", "results"], json!({
             "succeeded": {"type": "boolean"}, "revision": nullable("integer"), "results": list("Done"),

@@ -44,6 +44,8 @@ class Writer:
 
     def post(self, resource, body):
         idempotency = {"Idempotency-Key": f'"{self.rng.random()}"'} if self.rng.random() < 0.3 else {}
+        if idempotency and self.rng.random() < 0.5:
+            idempotency["KV-Sequence"] = str(self.rng.randint(1, 9))
         send = partial(self.target.request, "POST", resource, JSON | idempotency, content=compact(body))
         response = send()
         is_rejected = response.status_code == 207 and all("code" in result for result in response.json()["results"])
@@ -216,9 +218,10 @@ class Writer:
 
     def transaction(self):
         key, (then, then_writes), (otherwise, otherwise_writes) = self.new()[0], self.operations(), self.operations()
-        revision = self.store.revision_of(key) + self.rng.choice([0, 1])
-        response = self.post("txn", {"if": [{"key": key, "revision": revision}], "then": then, "else": otherwise})
-        self.check_atomic(response, then_writes if revision == self.store.revision_of(key) else otherwise_writes)
+        field, offset = self.rng.choice(["revision", "create_revision"]), self.rng.choice([0, 1])
+        expected = getattr(self.store.records.get(key), field, 0) + offset
+        response = self.post("txn", {"if": [{"key": key, field: expected}], "then": then, "else": otherwise})
+        self.check_atomic(response, otherwise_writes if offset else then_writes)
 
     def check_atomic(self, response, writes):
         if results := expect(response, lambda: self.store.atomically(writes)):

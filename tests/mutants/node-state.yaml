@@ -297,8 +297,8 @@ check: [dev/pytest, tests/access, -k, test_errors_of_password_routes]
 name: an-idempotency-key-is-not-stored
 proves: a write that is retried with its idempotency key is applied once
 file: node/state/src/state/entries/request_id.rs
-find: "        batch.put_request(tenant.id, self.key, expires_ms, row)?;"
-replace: "        batch.put_request(tenant.id, !self.key, expires_ms, row)?;"
+find: "        batch.put_request(tenant, slot.unwrap_or(self.key), expires_ms, row)?;"
+replace: "        batch.put_request(tenant, !slot.unwrap_or(self.key), expires_ms, row)?;"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::idempotency"]
 ---
 name: an-internal-error-leaks-its-cause

@@ -157,7 +157,7 @@ REFUSALS = [
         [{"op": "remove", "path": "/a"}],
         {"pointer": "/a"},
     ),
-    Refusal("invalid-parameter", 400, "PUT", "acme", "keys/a", {"idempotency-key": "k", **TEXT}, "one", {"pointer": "Idempotency-Key"}),
+    Refusal("invalid-parameter", 400, "PUT", "acme", "keys/a", {"kv-sequence": "1", **TEXT}, "one", {"pointer": "KV-Sequence"}),
 ]
 
 #: Codes of 4xx that no request here can bring about, and why.

@@ -103,6 +103,11 @@ pub(super) const IDEMPOTENCY_KEY: Parameter = text(
     "1 to 255 characters in quotes. A retry with the same key returns the first response and changes nothing.",
 );
 
+pub(super) const SEQUENCE: Parameter = number(
+    "KV-Sequence",
+    "Numbers the requests that reuse one Idempotency-Key, from 1. A higher number is a new request, and a lower one is rejected.",
+);
+
 pub(super) const TENANT: Parameter = text(
     "tenant",
     "The tenant's name. Required for ServiceAccount and OIDC tokens, which name none.",

@@ -103,7 +103,16 @@ pub const CALLS: &[Call] = &[
         id: "putKey",
         summary: "Create or replace a record.",
         query: &[TTL, EXPIRES_AT, TIMESTAMP, ACK, KEY_ENCODING],
-        headers: &[KIND, METADATA, IF_MATCH, IF_NONE_MATCH, IF_REVISION, PREFER],
+        headers: &[
+            KIND,
+            METADATA,
+            IF_MATCH,
+            IF_NONE_MATCH,
+            IF_REVISION,
+            PREFER,
+            IDEMPOTENCY_KEY,
+            SEQUENCE,
+        ],
         body: Body::Value,
         answers: &[
             Response {
@@ -134,6 +143,7 @@ pub const CALLS: &[Call] = &[
             TIMESTAMP_ERRORS[1],
             Code::ValueTooLarge,
             Code::UnsupportedMediaType,
+            Code::IdempotencyMismatch,
             Code::InsufficientStorage,
             Code::NotYetSupported,
         ],
@@ -145,7 +155,7 @@ pub const CALLS: &[Call] = &[
         summary: "Update the value, metadata or expiry of an existing record. A JSON value accepts merge patches and JSON patches. A body of \
              any other media type replaces the whole value. It may remove a field of a JSON document only with KV-Kind: json.",
         query: &[TTL, EXPIRES_AT, TIMESTAMP, ACK, KEY_ENCODING],
-        headers: &[KIND, METADATA, IF_MATCH, IF_REVISION, PREFER, IDEMPOTENCY_KEY],
+        headers: &[KIND, METADATA, IF_MATCH, IF_REVISION, PREFER, IDEMPOTENCY_KEY, SEQUENCE],
         body: Body::Patch,
         answers: &[
             Response {
@@ -185,7 +195,7 @@ pub const CALLS: &[Call] = &[
         id: "deleteKey",
         summary: "Delete a record. KV-Existed reports whether it existed.",
         query: &[TIMESTAMP, ACK, KEY_ENCODING],
-        headers: &[IF_MATCH, IF_REVISION],
+        headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY, SEQUENCE],
         body: Body::None,
         answers: &[Response {
             status: 204,
@@ -198,6 +208,7 @@ pub const CALLS: &[Call] = &[
             Code::PreconditionFailed,
             TIMESTAMP_ERRORS[0],
             TIMESTAMP_ERRORS[1],
+            Code::IdempotencyMismatch,
             Code::NotYetSupported,
         ],
     },
@@ -258,7 +269,7 @@ pub const CALLS: &[Call] = &[
         id: "createKey",
         summary: "Create a record from an envelope, if the key does not exist.",
         query: &[TIMESTAMP, ACK],
-        headers: &[PREFER, IDEMPOTENCY_KEY],
+        headers: &[PREFER, IDEMPOTENCY_KEY, SEQUENCE],
         body: Body::Json("Operation"),
         answers: &[Response {
             status: 201,
@@ -288,7 +299,7 @@ pub const CALLS: &[Call] = &[
         id: "addToCounter",
         summary: "Add to a counter, creating it if it does not exist.",
         query: &[TIMESTAMP, ACK, KEY_ENCODING],
-        headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY],
+        headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY, SEQUENCE],
         body: Body::Json("Add"),
         answers: &[Response {
             status: 200,
@@ -319,7 +330,7 @@ pub const CALLS: &[Call] = &[
         id: "changeList",
         summary: "Push or pop elements at either end of a list. A push creates the list if it does not exist.",
         query: &[TIMESTAMP, ACK, KEY_ENCODING],
-        headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY],
+        headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY, SEQUENCE],
         body: Body::Json("ListChange"),
         answers: &[
             Response {
@@ -359,7 +370,7 @@ pub const CALLS: &[Call] = &[
         id: "batch",
         summary: "Execute several operations in one write: all or none, or with \"atomic\": false each one that can succeed.",
         query: &[ACK],
-        headers: &[IDEMPOTENCY_KEY],
+        headers: &[IDEMPOTENCY_KEY, SEQUENCE],
         body: Body::Json("Batch"),
         answers: &[
             Response {
@@ -403,7 +414,7 @@ pub const CALLS: &[Call] = &[
         id: "transaction",
         summary: "Evaluate conditions, and atomically execute one of two lists of operations.",
         query: &[ACK],
-        headers: &[IDEMPOTENCY_KEY],
+        headers: &[IDEMPOTENCY_KEY, SEQUENCE],
         body: Body::Json("Transaction"),
         answers: &[Response {
             status: 200,
@@ -432,7 +443,7 @@ pub const CALLS: &[Call] = &[
             },
             KEY_ENCODING,
         ],
-        headers: &[],
+        headers: &[IDEMPOTENCY_KEY, SEQUENCE],
         body: Body::None,
         answers: &[
             Response {
@@ -456,6 +467,7 @@ pub const CALLS: &[Call] = &[
             Code::TenantReadOnly,
             TIMESTAMP_ERRORS[0],
             TIMESTAMP_ERRORS[1],
+            Code::IdempotencyMismatch,
             Code::NotYetSupported,
         ],
     },

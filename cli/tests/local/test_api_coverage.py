@@ -48,12 +48,16 @@ FLAGS = {
 }
 # The commands encode, page and resume by themselves.
 TRANSPORT = {"key_encoding", "cursor", "limit", "max_bytes", "keys_only", "timeout", "Prefer", "Last-Event-ID", "traceparent", "upload"}
+# A command sends one request with each idempotency key.
+TRANSPORT |= {"KV-Sequence"}
 CONSISTENCY = {"consistency", "max_staleness", "min_revision"}
 WITHOUT_FLAG = {
     # The command has no cache to validate.
     "getKey": {"If-Match", "If-None-Match"},
     # `put --if-absent` fails if it is repeated.
     "createKey": {"Idempotency-Key"},
+    # These writes can be repeated, or take a condition.
+    **{name: {"Idempotency-Key"} for name in ("putKey", "deleteKey", "deleteKeys")},
     # `export` and `del --wait` read current data. `export` resumes by itself, and `mget` and `ls` continue no read.
     "exportRecords": {"start_after", "revision", *CONSISTENCY},
     **{name: {"revision"} for name in ("batchGet", "listKeys")},

@@ -13,6 +13,7 @@ mod collections;
 mod count;
 mod failure;
 mod feed;
+mod held_view;
 mod memory;
 mod moves;
 mod operations;
@@ -21,6 +22,7 @@ mod propose;
 mod range;
 mod read;
 mod reclaim;
+mod renewal;
 mod restored;
 mod service;
 mod sliced;
@@ -45,7 +47,7 @@ pub use failure::{
     batch_too_large, history_left_behind, is_access_changed, is_moving, key_exists, key_not_found, moving, needs_kind,
     new_value_of_other_kind, precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected, value_too_large,
 };
-pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
+pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart, StreamStep, WholeStates};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
 pub use moves::HOLD_INTERVAL;
 pub use moves::{Presence, TenantRef};
@@ -55,9 +57,10 @@ pub use principal::{InitialTenant, Principal};
 pub use propose::WriteOutcome;
 pub use range::RangeDeleteResult;
 pub use read::{CountAs, GetResult, KeysRequest, PageLimits, PageResult, ReadInfo, ReadOptions, ScanRequest};
+pub use renewal::Renewal;
 pub use service::App;
 pub use sliced::{SlicedOutcome, Slicing};
 pub use snapshot::Snapshot;
 pub use throttle::StreamThrottle;
 pub use updates::{RejectedUpdate, UpdateFault};
-pub(crate) use write::{check_sizes, put_result};
+pub(crate) use write::check_sizes;

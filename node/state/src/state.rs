@@ -25,6 +25,7 @@ mod maintenance;
 mod operation;
 mod paging;
 mod publisher;
+mod rebuild;
 pub mod rows;
 pub mod snapshot;
 mod tables;
@@ -80,6 +81,7 @@ pub use view::{
     eviction::{Capacity, RecordStat},
     expired::ExpiredKeys,
     expiry_index::ExpiryPosition,
+    pending_removals::{PendingRemoval, PendingRemovals, RemovalSearch},
     ranges::{HiddenKeys, RangeBacklog},
     scan::{PageEnd, PageSink, ScanLimits, ScanPosition, ScanRange},
 };

@@ -209,10 +209,19 @@ pub fn refusal(refusal: Refusal) -> Failure {
                  new request: a retry with a new key would apply it twice";
             Failure::new(Code::IdempotencyMismatch, detail).pointer("Idempotency-Key")
         }
+        Refusal::SequenceOutdated { latest } => {
+            let detail =
+                format!("the request {latest} of this key was applied, so an earlier one is not; give a new request a higher sequence");
+            Failure::new(Code::IdempotencyMismatch, detail).pointer("KV-Sequence")
+        }
+        Refusal::ResponseDropped => {
+            let detail = "an earlier attempt of this request was applied, but its response was too large to store";
+            outcome_unknown(Failure::new(Code::IdempotencyMismatch, detail).pointer("KV-Sequence"))
+        }
         Refusal::TooManyRequestIds { limit } => {
             let detail = format!(
                 "the tenant's stored idempotent requests and responses have reached the limit of {limit} bytes; try again when the \
-                 oldest have expired, or send without Idempotency-Key"
+                 oldest have expired. From feature level 11, requests with KV-Sequence need this space only once for each key"
             );
             not_applied(with_limit(Code::Overloaded, limit, detail))
         }

@@ -20,6 +20,7 @@ use crate::{
     raft::ForwardCost,
     state::{
         Condition, Kind, NewValue, OpOutcome, OpResponse, Operation, Record, Refusal, RequestId, Response, Tenant, Ttl, Update, Write,
+        checks,
     },
 };
 
@@ -107,11 +108,6 @@ impl App {
             .await
     }
 
-    /// Executes one operation that depends on the stored record. Fails like [`App::put`].
-    pub async fn write_one(&self, admission: &Admission, operation: Operation, deadline: Instant) -> Result<OpOutcome, Failure> {
-        self.write_once(admission, operation, None, deadline).await
-    }
-
     /// Executes one operation. With a request id it is applied at most once, and every retry gets the same response.
     ///
     /// # Errors
@@ -126,7 +122,7 @@ impl App {
         self.write_one_as(CountAs::Request, admission, operation, request, deadline).await
     }
 
-    async fn write_one_as(
+    pub(super) async fn write_one_as(
         &self,
         count_as: CountAs,
         admission: &Admission,
@@ -138,10 +134,7 @@ impl App {
             CountAs::Request => ForwardCost::request(operation.charge()),
             CountAs::Part => ForwardCost::part(operation.charge()),
         };
-        let write = Write {
-            request: request.map(Box::new),
-            ..Write::single(admission.tenant().id, operation)
-        };
+        let write = Write::single(admission.tenant().id, operation).with_request(request);
         let at_key = |failure: Failure| {
             if failure.0.code == Code::ScopeMissing {
                 failure.pointer("key")
@@ -214,17 +207,9 @@ impl App {
                 500.. => failure::not_applied(Failure(problem)),
                 _ => Failure(problem),
             })?;
-            let current = record.as_ref().map_or(0, |record| record.revision);
-            let is_met = match options.condition {
-                Condition::None => true,
-                Condition::Present => current != 0,
-                Condition::Absent => current == 0,
-                Condition::Revision(expected) => expected == current,
-            };
-            if !is_met {
-                return Err(failure::precondition_failed(current));
-            }
+            checks::condition(options.condition, record.as_ref().map(|record| &record.header)).map_err(failure::refusal)?;
             let record = record.ok_or_else(failure::key_not_found)?;
+            let current = record.revision;
             if record.kind != Kind::Json {
                 return Err(failure::needs_kind(record.kind, Kind::Json));
             }

@@ -55,6 +55,9 @@ impl App {
         deadline: Instant,
     ) -> Result<(), Failure> {
         check_not_replaced(tenant, since)?;
+        if view.revision_after_loss(since).is_some() {
+            return Err(outdated("may have been lost in a rebuild"));
+        }
         // A range delete hides records long before the history reports them.
         let ranges = view.pending_ranges(tenant.id);
         if ranges

@@ -154,6 +154,8 @@ fn replaces_json(operation: &Operation) -> bool {
 struct Current {
     /// `None` after one of those operations has changed it.
     revision: Option<u64>,
+    /// `None` if one of those operations has created it.
+    create_revision: Option<u64>,
     kind: Kind,
     content_type: Option<String>,
     /// `None` while it has the stored value.
@@ -204,6 +206,7 @@ impl Checker<'_> {
             self.check_needed()?;
             let stored = self.view.header(self.tenant, key)?.map(|header| Current {
                 revision: Some(header.revision),
+                create_revision: Some(header.create_revision),
                 kind: header.kind,
                 content_type: header.content_type,
                 value: None,
@@ -231,6 +234,7 @@ impl Checker<'_> {
             Operation::Put(put) if is_met(put.condition, record.as_ref()) => {
                 *record = Some(Current {
                     revision: None,
+                    create_revision: record.as_ref().and_then(|current| current.create_revision),
                     kind: put.kind,
                     content_type: put.content_type.clone(),
                     value: Some(put.value.clone()),
@@ -249,6 +253,7 @@ impl Checker<'_> {
                 // Only its existence matters, because it cannot take a JSON value.
                 *record = Some(Current {
                     revision: None,
+                    create_revision: None,
                     kind: Kind::Counter,
                     content_type: None,
                     value: None,
@@ -290,7 +295,12 @@ impl Checker<'_> {
 
     /// Makes an undeclared update conditional on the state that was checked, unless its own condition does that.
     fn guard(&mut self, update: &mut Update, part: WritePart, checked: Condition) {
-        if self.undeclared.contains(&part) && matches!(update.condition, Condition::None | Condition::Present) {
+        if self.undeclared.contains(&part)
+            && matches!(
+                update.condition,
+                Condition::None | Condition::Present | Condition::CreateRevision(_)
+            )
+        {
             update.condition = checked;
             self.guarded.push(part);
         }
@@ -314,5 +324,6 @@ fn is_met(condition: Condition, record: Option<&Current>) -> bool {
         Condition::Present => record.is_some(),
         Condition::Absent => record.is_none(),
         Condition::Revision(expected) => record.is_some_and(|current| current.revision == Some(expected)),
+        Condition::CreateRevision(expected) => record.is_some_and(|current| current.create_revision == Some(expected)),
     }
 }

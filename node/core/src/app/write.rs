@@ -22,10 +22,7 @@ use super::{
 use crate::{
     protocol::problem::Failure,
     raft,
-    state::{
-        Change, Condition, DeleteResult, OpOutcome, OpResponse, Operation, Put, PutResult, Record, Refusal, Response, Tenant, View, Write,
-        checks,
-    },
+    state::{Change, Condition, DeleteResult, OpResponse, Operation, Put, Record, Refusal, RequestId, Tenant, View, Write, checks},
 };
 
 /// Checks the key and metadata sizes, which do not depend on stored data. Runs before the body is read, so that an oversized key costs
@@ -38,16 +35,17 @@ pub(crate) fn check_sizes(tenant: &Tenant, key: &str, metadata: &[(String, Strin
 }
 
 impl App {
-    /// Writes one record. `admission` must be for a put of its key.
+    /// Writes one record. `admission` must be for a put of its key. With a request id, it is applied at most once.
     ///
     /// # Errors
     /// Fails if the state machine refuses the write, or if the shard does not respond in time. The problem states the outcome.
-    pub async fn put(&self, admission: &Admission, put: Put, deadline: Instant) -> Result<PutResult, Failure> {
+    pub async fn put(&self, admission: &Admission, put: Put, request: Option<RequestId>, deadline: Instant) -> Result<OpResponse, Failure> {
         let tenant = admission.tenant();
         // Use the actual size, not the declared one.
         let bytes = put.charge();
         if tenant.config.limits.evicts() && checks::may_ever_fit(&tenant.config.limits, bytes) {
-            return put_result(Box::pin(self.write_one(admission, Operation::Put(put), deadline)).await?);
+            let outcome = Box::pin(self.write_once(admission, Operation::Put(put), request, deadline)).await?;
+            return outcome.map_err(failure::refusal);
         }
         // The credential may have lapsed during the upload.
         let action = Action::new(&tenant.name, Verb::Put, Keys::One(&put.key), 0);
@@ -56,25 +54,31 @@ impl App {
         }
         // A failed condition takes precedence over the quota, and only the state machine can evaluate it.
         if put.condition == Condition::None && self.views.peek().check_quota(tenant, bytes).is_err() {
-            Box::pin(self.check_quota(tenant, &put, deadline)).await?;
+            Box::pin(self.check_quota(tenant, &put, request, deadline)).await?;
         }
-        let write = || Write::single(tenant.id, Operation::Put(put.clone()));
+        let write = || Write::single(tenant.id, Operation::Put(put.clone())).with_request(request);
         let propose = |cost| self.propose_with_retries(cost, tenant, write, bytes, None, deadline);
         let cost = raft::ForwardCost::request(bytes);
         let outcome = self.propose_admitted(admission, action, cost, deadline, propose).await?;
-        put_result(outcome.into_single()?)
+        outcome.into_single()?.map_err(failure::refusal)
     }
 
     /// Deletes one record. Fails like [`App::put`].
-    pub async fn delete(&self, admission: &Admission, delete: Operation, deadline: Instant) -> Result<DeleteResult, Failure> {
+    pub async fn delete(
+        &self,
+        admission: &Admission,
+        delete: Operation,
+        request: Option<RequestId>,
+        deadline: Instant,
+    ) -> Result<DeleteResult, Failure> {
         let cost = raft::ForwardCost::request(admission.estimate().bytes_in);
         let tenant = admission.tenant();
         let action = Action::new(&tenant.name, Verb::Delete, Keys::One(delete.key()), 0);
-        let propose = |cost| self.propose_write(cost, Write::single(tenant.id, delete.clone()), deadline);
+        let propose = |cost| self.propose_write(cost, Write::single(tenant.id, delete.clone()).with_request(request), deadline);
         let outcome = self.propose_admitted(admission, action, cost, deadline, propose).await?;
-        match outcome.into_single()? {
-            Ok(OpResponse::Delete(deletion)) => Ok(deletion),
-            result => Err(into_failure(result)),
+        match outcome.into_single()?.map_err(failure::refusal)? {
+            OpResponse::Delete(deletion) => Ok(deletion),
+            _ => Err(failure::unexpected("the result of another operation")),
         }
     }
 
@@ -98,15 +102,21 @@ impl App {
 
     /// Keeps a tenant at its quota from filling the log with writes that will be refused. Reads the record to be replaced, and
     /// does a read barrier before rejecting.
-    pub(super) async fn check_quota(&self, tenant: &Tenant, put: &Put, deadline: Instant) -> Result<(), Failure> {
+    pub(super) async fn check_quota(
+        &self,
+        tenant: &Tenant,
+        put: &Put,
+        request: Option<RequestId>,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
         let latest = self.views.latest();
         let now_ms = latest.clock_ms();
-        if let Ok(Ok(())) = precheck_quota(&self.pools, latest, now_ms, tenant, put, deadline).await {
+        if let Ok(Ok(())) = precheck_quota(&self.pools, latest, now_ms, tenant, put, request, deadline).await {
             return Ok(());
         }
         let barrier = self.group.read_barrier(deadline).await;
         let point = barrier.map_err(|error| failure::not_applied(error.into()))?;
-        match precheck_quota(&self.pools, point.view, point.now_ms, tenant, put, deadline).await? {
+        match precheck_quota(&self.pools, point.view, point.now_ms, tenant, put, request, deadline).await? {
             Ok(()) => Ok(()),
             Err(refusal) if refusal.waits_for_sweep() => {
                 // Sweep before logging the value, which the state machine would refuse now.
@@ -127,6 +137,7 @@ async fn precheck_quota(
     now_ms: u64,
     tenant: &Tenant,
     put: &Put,
+    request: Option<RequestId>,
     deadline: Instant,
 ) -> Result<Result<(), Refusal>, Failure> {
     let Some(tenant) = view
@@ -137,23 +148,14 @@ async fn precheck_quota(
     };
     let id = tenant.id;
     let put = put.clone();
-    let check = blocking(&pools.points, id, deadline, move || put.precheck_quota(&view, &tenant, now_ms));
+    let check = blocking(&pools.points, id, deadline, move || {
+        // A retry gets its first response, whatever the usage is now.
+        match request {
+            Some(request) if view.cached_response(id, &request)?.is_some() => Ok(Ok(())),
+            _ => put.precheck_quota(&view, &tenant, now_ms),
+        }
+    });
     check.await.map_err(failure::not_applied)
-}
-
-pub(crate) fn put_result(result: OpOutcome) -> Result<PutResult, Failure> {
-    match result {
-        Ok(OpResponse::Put(written)) => Ok(written),
-        result => Err(into_failure(result)),
-    }
-}
-
-/// Converts a refusal, or a result of the wrong kind, into a failure.
-fn into_failure(result: OpOutcome) -> Failure {
-    match result {
-        Err(refusal) => failure::refusal(refusal),
-        Ok(done) => failure::unexpected_response(&Response::Written { results: vec![Ok(done)] }),
-    }
 }
 
 impl App {

@@ -21,6 +21,7 @@ pub(super) mod list;
 pub(super) mod openapi;
 pub(super) mod patch;
 pub(super) mod put;
+mod renewal;
 pub(super) mod scan;
 pub(super) mod swagger;
 pub(super) mod usage;

@@ -2,7 +2,7 @@
 //!
 //! Each member counts the requests that it receives, and the leader also counts those forwarded to it. The leader's count is therefore the
 //! tenant's total. A follower's count keeps a tenant from filling the forwarding path with requests that the leader would reject. Local
-//! reads use separate buckets.
+//! reads and renewals use separate buckets.
 //!
 //! The buckets do not use `governor`. Adapting that crate to combined request and byte limits, limit changes at run time, rejections by
 //! another member and simulated time takes more code than the algorithm itself.
@@ -32,6 +32,8 @@ pub enum RateScope {
     Leader,
     /// Local reads, which only this member counts.
     Local,
+    /// Renewals that the other buckets have rejected, which only this member counts.
+    Renewal,
 }
 
 /// The tenant has exceeded its rate limit.
@@ -84,6 +86,7 @@ pub struct BucketStatus {
 struct Account {
     leader: Buckets,
     local: Buckets,
+    renewal: Buckets,
     /// Bytes of reads that have not been reported to the leader.
     unreported: AtomicU64,
 }
@@ -214,6 +217,7 @@ impl RateLimiter {
         Some(match scope {
             RateScope::Leader => &account.leader,
             RateScope::Local => &account.local,
+            RateScope::Renewal => &account.renewal,
         })
     }
 
@@ -245,7 +249,7 @@ impl fmt::Display for RateExceeded {
         write!(
             formatter,
             "the tenant sends more than its rate limit: retry in {} ms; send fewer requests, put many operations into one batch, or \
-             raise spec.rateLimit of the Tenant",
+             get a higher rateLimit for the tenant",
             self.retry_after.as_millis() + 1
         )
     }

@@ -72,7 +72,7 @@ async fn delete_prefix(app: &App, principal: &Principal, prefix: String) -> Resu
     let admission = app
         .admit_part(principal, Action::new(SELF_ALIAS, Verb::Delete, Keys::Prefix(&prefix), 0), deadline)
         .await?;
-    app.delete_range(&admission, prefix, deadline).await.map(drop)
+    app.delete_range(&admission, prefix, None, deadline).await.map(drop)
 }
 
 /// Deletes the next keys of database 0, and returns the key to continue after.

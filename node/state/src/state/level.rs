@@ -27,7 +27,13 @@ impl Level {
     /// The lowest level at which this binary serves, and which it requires of its peers.
     pub const FLOOR: Level = Level(kvfleet_api::admin::LEVEL_FLOOR);
     /// The highest level that this binary supports.
-    pub const NEWEST: Level = Level(10);
+    pub const NEWEST: Level = Level(11);
+    /// The requests of a key with sequences share one idempotency record, and a range delete can have one.
+    pub const SEQUENCES: Level = Level(11);
+    /// A condition can test the create revision.
+    pub(super) const FENCED_WRITES: Level = Level(11);
+    /// A rebuild skips the revisions that the lost group may have used.
+    pub(super) const REBUILD_GAP: Level = Level(11);
 
     /// Tells the user how members of earlier releases reach the floor. The first way keeps the data of every group, also on a RAM disk.
     pub fn floor_remedy() -> String {

@@ -18,6 +18,7 @@ use super::{
     },
     level::Level,
     publisher::{Publisher, Views},
+    rebuild,
     rows::{
         keys,
         meta::{self, EntryId},
@@ -142,6 +143,7 @@ impl<S: Store> Machine<S> {
                 responses.extend(std::iter::repeat_n(Response::None, body.response_count()));
                 continue;
             }
+            rebuild::skip_lost_revisions(&mut batch, applied.map_or(id.term, |applied| applied.term), id.term);
             match body {
                 EntryBody::Blank => responses.push(Response::None),
                 EntryBody::Membership(bytes) => {

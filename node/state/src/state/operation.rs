@@ -200,6 +200,19 @@ impl Operation {
         }
     }
 
+    pub(super) fn condition(&self) -> Condition {
+        match self {
+            Operation::Put(put) => put.condition,
+            Operation::PutPaged(put) => put.condition,
+            Operation::Delete(delete) => delete.condition,
+            Operation::Update(update) => update.condition,
+            Operation::Add(add) => add.condition,
+            Operation::Push(push) => push.condition,
+            Operation::Pop(pop) => pop.condition,
+            Operation::Timed(timed) => timed.operation.condition(),
+        }
+    }
+
     /// Returns an upper bound on the bytes that the operation adds.
     pub fn charge(&self) -> u64 {
         match self {

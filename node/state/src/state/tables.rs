@@ -75,6 +75,8 @@ pub(super) struct Tables {
     pub(super) digest_corrected_ms: u64,
     /// Join tokens by number, each with its member and its expiry in Unix milliseconds.
     pub(super) tokens: Arc<BTreeMap<u64, (u64, u64)>>,
+    /// The last revision before each rebuild.
+    pub(super) rebuilds: Arc<Vec<u64>>,
     /// Changes that this member has applied since it started.
     pub(super) change_counts: ChangeCounts,
     /// Not stored. See `View::written_bytes`.
@@ -89,6 +91,7 @@ impl Tables {
         let level = load_level(reader, max_level)?;
         let next_tenant = load_number(reader, keys::NEXT_TENANT)?.unwrap_or(1);
         let (tokens,): (Vec<_>,) = load(reader, keys::TOKENS, "the join tokens")?.unwrap_or_default();
+        let (rebuilds,): (Vec<_>,) = load(reader, keys::REBUILDS, "the rebuilds")?.unwrap_or_default();
         let mut tables = Tables {
             level,
             max_level,
@@ -119,6 +122,7 @@ impl Tables {
             },
             digest_corrected_ms: load_number(reader, keys::DIGEST_CORRECTED)?.unwrap_or(0),
             tokens: Arc::new(tokens.into_iter().collect()),
+            rebuilds: Arc::new(rebuilds),
             change_counts: ChangeCounts::default(),
             written_bytes: 0,
             checkpoints: Checkpoints::default(),

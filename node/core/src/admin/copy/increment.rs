@@ -70,7 +70,7 @@ impl<'p> Increment<'p> {
         let view = &point.view;
         let from = request.from;
         let position = point.view.position();
-        if position.revision < from.revision || position.time_ms < from.time_ms {
+        if position.revision < from.revision || position.time_ms < from.time_ms || view.revision_after_loss(from.revision).is_some() {
             return Err(CopyError::Diverged);
         }
         let tenants: Vec<_> = match request.tenant {

@@ -91,7 +91,7 @@ impl App {
             && !tenant.config.limits.evicts()
             && self.views.peek().check_quota(tenant, first.charge()).is_err()
         {
-            Box::pin(self.check_quota(tenant, first, deadline)).await?;
+            Box::pin(self.check_quota(tenant, first, None, deadline)).await?;
         }
         let cost = ForwardCost {
             only_in_term: term,

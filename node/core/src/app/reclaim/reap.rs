@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use crate::{
     limits::slicer::Slicer,
     raft::{ForwardCost, Group, ProposeError},
-    state::{Command, HiddenKeys, Response, TenantId},
+    state::{Command, HiddenKeys, RequestId, Response, TenantId},
 };
 
 /// Removes `hidden`, in slices that end before `finish_by`. Returns the response to the last one.
@@ -13,6 +13,7 @@ pub(in crate::app) async fn reap(
     group: &Group,
     tenant: TenantId,
     mut hidden: HiddenKeys,
+    request: Option<RequestId>,
     finish_by: Instant,
     deadline: Instant,
 ) -> Result<Response, ProposeError> {
@@ -24,7 +25,9 @@ pub(in crate::app) async fn reap(
         let next = hidden.keys.first().or(hidden.next.as_ref()).cloned();
         let slice = HiddenKeys { keys, next, ..hidden };
         let cost = ForwardCost::part(slice.bytes());
-        let response = group.propose_with_cost(Command::reap_range(tenant, slice), cost, deadline).await?;
+        let response = group
+            .propose_with_cost(Command::reap_range(tenant, slice, request), cost, deadline)
+            .await?;
         if hidden.keys.is_empty() || !matches!(response, Response::RangeDeleted(_)) {
             return Ok(response);
         }

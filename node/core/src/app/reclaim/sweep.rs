@@ -127,7 +127,7 @@ impl Sweeper {
         let Some(hidden) = hidden else { return Ok(SweepResult::Progress) };
         // The write may need many such steps before its deadline.
         let finish_by = Instant::now() + REAP_STEP_TIME;
-        Self::progress(reap(&self.group, tenant, hidden, finish_by, deadline).await?)
+        Self::progress(reap(&self.group, tenant, hidden, None, finish_by, deadline).await?)
     }
 
     fn progress(response: Response) -> Result<SweepResult, Failure> {

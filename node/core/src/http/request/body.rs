@@ -19,6 +19,7 @@ use super::{blocks::BlockBuffer, coding::Coding, decoder::Decoder};
 use crate::{
     app::{TenantMemory, UNTRACKED_BYTES},
     limits::{fair_share::Share, scheduler},
+    metering::request as request_meter,
     protocol::problem::Failure,
 };
 
@@ -56,6 +57,7 @@ pub(in crate::http) struct RequestBody {
     coding: Result<Option<Coding>, Failure>,
     /// Bytes received but not yet charged to the rate limit.
     received: u64,
+    upload_time: Duration,
     replay: Replay,
     has_ended: bool,
 }
@@ -81,6 +83,7 @@ impl RequestBody {
             timeouts: TIMEOUTS,
             coding,
             received: 0,
+            upload_time: Duration::ZERO,
             replay: Replay::Unread,
             has_ended: false,
         }
@@ -105,8 +108,21 @@ impl RequestBody {
         } else {
             std::mem::take(&mut self.body)
         };
-        *self = RequestBody::new(body, headers);
+        self.replace(body, headers);
         true
+    }
+
+    /// Replaces the body with one that is read from its start. Keeps the upload time.
+    pub(in crate::http) fn replace(&mut self, body: Body, headers: &HeaderMap) {
+        *self = RequestBody {
+            upload_time: self.upload_time,
+            ..RequestBody::new(body, headers)
+        };
+    }
+
+    /// The time for which the request has waited for its client to send chunks.
+    pub(in crate::http) fn upload_time(&self) -> Duration {
+        self.upload_time
     }
 
     /// Bytes received but not yet charged to the rate limit.
@@ -117,6 +133,11 @@ impl RequestBody {
     /// Excludes the bytes received so far, which the caller charges itself.
     pub(super) fn reset_received(&mut self) {
         self.received = 0;
+    }
+
+    /// Whether the body is known to be empty, whether or not it has been read.
+    pub(in crate::http) fn is_empty(&self) -> bool {
+        self.received == 0 && self.body.size_hint().exact() == Some(0)
     }
 
     /// The length that the client has declared, or 0.
@@ -244,7 +265,14 @@ impl RequestBody {
                     if wait_slot.is_none() {
                         *wait_slot = memory.map(TenantMemory::wait_slot).transpose()?;
                     }
-                    Box::pin(timeout_at(deadline, timeout(chunk_timeout, self.body.frame()))).await
+                    let since = Instant::now();
+                    let queued_before = request_meter::queued();
+                    let result = Box::pin(timeout_at(deadline, timeout(chunk_timeout, self.body.frame()))).await;
+
+                    // After the chunk has arrived, the scheduler may delay the request. That wait is not the client's.
+                    let queued = request_meter::queued().saturating_sub(queued_before);
+                    self.upload_time += since.elapsed().saturating_sub(queued);
+                    result
                 }
             };
             match result {

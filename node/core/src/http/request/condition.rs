@@ -42,6 +42,14 @@ impl WriteConditions {
         Ok(self.reduce(current, latest))
     }
 
+    /// Returns the revision, if the only condition is that the record has it.
+    pub(in crate::http) fn revision(&self) -> Option<u64> {
+        match self.single {
+            Condition::Revision(revision) if self.one_of.is_empty() && self.none_of.is_empty() => Some(revision),
+            _ => None,
+        }
+    }
+
     /// Reduces the lists to one condition, given the record's revision (0 if it is absent) and the shard's `latest` one.
     fn reduce(&self, current: u64, latest: u64) -> Condition {
         let holds = match self.single {
@@ -49,6 +57,8 @@ impl WriteConditions {
             Condition::Present => current != 0,
             Condition::Absent => current == 0,
             Condition::Revision(expected) => current == expected,
+            // No header has this condition.
+            Condition::CreateRevision(_) => false,
         };
         if !holds || self.none_of.contains(&current) || !(self.one_of.is_empty() || self.one_of.contains(&current)) {
             // The state machine refuses this, unless it recognizes the request by its `Idempotency-Key`.

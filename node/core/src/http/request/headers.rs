@@ -38,12 +38,12 @@ pub(in crate::http) fn check(headers: &HeaderMap, supported: &[&str], conditions
     if headers.contains_key(const { HeaderName::from_static(kv::IDEMPOTENCY_KEY) }) && !supported.contains(&kv::IDEMPOTENCY_KEY) {
         return Err(reject::parameter(
             "Idempotency-Key",
-            "applies only to POST and PATCH writes other than an import; omit it: this request is safe to retry, with a condition such \
-             as If-Match if other clients write too",
+            "applies only to writes of records other than an import; omit it",
         ));
     }
     for name in headers.keys().map(HeaderName::as_str).filter(|name| name.starts_with("kv-")) {
         let is_supported = name == kv::TIMEOUT
+            || (name == kv::SEQUENCE && supported.contains(&kv::IDEMPOTENCY_KEY))
             || supported
                 .iter()
                 .any(|supported| *supported == name || (*supported == kv::META_PREFIX && name.starts_with(kv::META_PREFIX)));

@@ -1,11 +1,12 @@
-//! Parses `Idempotency-Key` (draft-ietf-httpapi-idempotency-key-header), and computes the ids by which a retry is recognized.
-//! `state::entries::request_id` handles the retry.
+//! Parses `Idempotency-Key` (draft-ietf-httpapi-idempotency-key-header) and `KV-Sequence`, and computes the ids by which a retry is
+//! recognized. `state::entries::request_id` handles the retry.
 //!
 //! The draft defines the key as a quoted string. Many clients omit the quotes, so both spellings are accepted as the same key.
 
-use axum::http::{HeaderMap, HeaderName, Method, header};
+use axum::http::{HeaderMap, HeaderName, Method, Uri, header, request::Parts};
 use kvfleet_api::{Code, header as kv};
 use ring::digest::{Context, SHA256};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::{canonical, context::RequestContext, headers, reject};
 use crate::{protocol::problem::Failure, state::RequestId};
@@ -19,6 +20,15 @@ fn parse_key(headers: &HeaderMap) -> Result<Option<String>, Failure> {
     let detail = "must be 1 to 255 visible ASCII characters, such as \"6f1c9f0e\"; use a random UUID for each new request";
     let key = unquote(text).filter(|key| (1..=MAX_KEY_BYTES).contains(&key.len()));
     key.map(Some).ok_or_else(|| reject::parameter("Idempotency-Key", detail))
+}
+
+fn parse_sequence(headers: &HeaderMap) -> Result<Option<u64>, Failure> {
+    let Some(text) = headers::text(headers, &const { HeaderName::from_static(kv::SEQUENCE) })? else {
+        return Ok(None);
+    };
+    let sequence = text.parse().ok().filter(|sequence| *sequence > 0);
+    let detail = "must be a whole number from 1, and higher for each new request with the same Idempotency-Key";
+    sequence.map(Some).ok_or_else(|| reject::parameter("KV-Sequence", detail))
 }
 
 /// Returns the content of a quoted string, or the text itself if it has no quotes. Returns `None` if it is malformed.
@@ -82,40 +92,66 @@ impl RequestIds {
 impl RequestContext {
     /// Computes the ids of this request. `returns_record` is whether the response includes the record.
     pub(in crate::http) fn request_ids(&self, body: &[u8], payload: Payload<'_>, returns_record: bool) -> Result<RequestIds, Failure> {
-        let Some(key) = parse_key(self.headers())? else {
-            return Ok(RequestIds(Vec::new()));
+        let (key, sequence) = match (parse_key(self.headers())?, parse_sequence(self.headers())?) {
+            (Some(key), sequence) => (hash_parts([key.as_bytes()]), sequence.unwrap_or(0)),
+            (None, None) => return Ok(RequestIds(Vec::new())),
+            (None, Some(_)) => return Err(reject::parameter("KV-Sequence", "needs an Idempotency-Key; send both, or neither")),
         };
-        let key = hash_parts([key.as_bytes()]);
-        let uri = &self.head.uri;
-        let contents = content_hashes(&self.head.method, uri.path(), uri.query(), self.headers(), body, payload).into_iter();
-        Ok(RequestIds(
-            contents
-                .map(|content| RequestId {
-                    key,
-                    content,
-                    returns_record,
-                })
-                .collect(),
-        ))
+        let id = |content| RequestId {
+            key: key.wrapping_add(sequence.into()),
+            content,
+            returns_record,
+            sequence,
+        };
+        let Parts { method, uri, headers, .. } = &self.head;
+        if sequence > 0 {
+            return Ok(RequestIds(vec![id(sequenced_hash(method, uri, headers, body))]));
+        }
+        let contents = content_hashes(method, uri.path(), uri.query(), headers, body, payload);
+        Ok(RequestIds(contents.into_iter().map(id).collect()))
     }
 }
 
-/// Hashes everything that determines the request's effect. A retry may differ in `ack`, the timeout and the preferred response.
-fn content_hashes(method: &Method, path: &str, query: Option<&str>, headers: &HeaderMap, body: &[u8], payload: Payload<'_>) -> Vec<u128> {
-    let mut relevant: Vec<(&str, &[u8])> = headers
-        .iter()
-        .map(|(name, value)| (name.as_str(), value.as_bytes()))
-        .filter(|(name, _)| {
-            let is_relevant = *name == header::CONTENT_TYPE || *name == header::IF_MATCH || name.starts_with("kv-");
-            is_relevant && *name != kv::TIMEOUT
-        })
-        .collect();
+/// Returns the headers that determine the request's effect, sorted. A retry may differ in the timeout and the preferred response.
+fn relevant_headers(headers: &HeaderMap) -> Vec<(&str, &[u8])> {
+    let is_relevant =
+        |name: &str| matches!(name, "content-type" | "if-match" | "if-none-match") || (name.starts_with("kv-") && name != kv::TIMEOUT);
+    let all = headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+    let mut relevant: Vec<_> = all.filter(|(name, _)| is_relevant(name)).collect();
     relevant.sort_unstable();
-    let params = query.unwrap_or_default().split('&').filter(|param| !param.starts_with("ack="));
-    let mut params: Vec<&str> = params.collect();
+    relevant
+}
+
+/// Returns the query parameters that determine the request's effect. An absent query is one empty parameter.
+fn relevant_params(query: Option<&str>) -> Vec<&str> {
+    query
+        .unwrap_or_default()
+        .split('&')
+        .filter(|param| !param.starts_with("ack="))
+        .collect()
+}
+
+/// Hashes a request with a sequence. Clients send one with every write, so the body is not parsed, and gets only a fast checksum.
+fn sequenced_hash(method: &Method, uri: &Uri, headers: &HeaderMap, body: &[u8]) -> u128 {
+    let mut params = relevant_params(uri.query());
+    params.retain(|param| !param.is_empty());
+    params.sort_unstable();
+    content_hash(
+        method,
+        uri.path(),
+        &relevant_headers(headers),
+        &params,
+        &xxh3_128(body).to_be_bytes(),
+    )
+}
+
+/// Hashes a request without a sequence, in each form in which it may be stored.
+fn content_hashes(method: &Method, path: &str, query: Option<&str>, headers: &HeaderMap, body: &[u8], payload: Payload<'_>) -> Vec<u128> {
+    let mut relevant = relevant_headers(headers);
+    let mut params = relevant_params(query);
     let as_sent = content_hash(method, path, &relevant, &params, body);
 
-    // The canonical query is that of the clients: `timestamp` comes last, and an absent query is one empty parameter.
+    // The canonical query is that of the clients: `timestamp` comes last.
     params.retain(|param| !param.is_empty());
     params.sort_unstable_by_key(|param| (param.starts_with("timestamp="), *param));
     params.resize(params.len().max(1), "");

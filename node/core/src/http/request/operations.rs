@@ -27,11 +27,15 @@ use crate::{
 impl RawCondition {
     /// Fails unless exactly one field is set.
     fn condition(self, pointer: &str) -> Result<Condition, Failure> {
-        match (self.revision, self.exists) {
-            (Some(0), None) | (None, Some(false)) => Ok(Condition::Absent),
-            (Some(revision), None) => Ok(Condition::Revision(revision)),
-            (None, Some(true)) => Ok(Condition::Present),
-            (None, None) | (Some(_), Some(_)) => Err(invalid(pointer, "set exactly one of `revision` (0 = absent) and `exists`")),
+        match (self.revision, self.create_revision, self.exists) {
+            (Some(0), None, None) | (None, Some(0), None) | (None, None, Some(false)) => Ok(Condition::Absent),
+            (Some(revision), None, None) => Ok(Condition::Revision(revision)),
+            (None, Some(revision), None) => Ok(Condition::CreateRevision(revision)),
+            (None, None, Some(true)) => Ok(Condition::Present),
+            _ => Err(invalid(
+                pointer,
+                "set exactly one of `revision` (0 = absent), `create_revision` and `exists`",
+            )),
         }
     }
 }
@@ -39,8 +43,18 @@ impl RawCondition {
 impl RawCheck {
     /// Converts the check at `pointer`.
     pub(in crate::http) fn into_check(self, pointer: &str) -> Result<Check, Failure> {
-        let RawCheck { key, revision, exists } = self;
-        let condition = RawCondition { revision, exists }.condition(pointer)?;
+        let RawCheck {
+            key,
+            revision,
+            create_revision,
+            exists,
+        } = self;
+        let condition = RawCondition {
+            revision,
+            create_revision,
+            exists,
+        }
+        .condition(pointer)?;
         check_key(&key, pointer)?;
         Ok(Check { key, condition })
     }

@@ -27,7 +27,7 @@ use crate::{
     },
     limits::scheduler,
     protocol::{json, problem::Failure},
-    state::{Check, Exemption, OpOutcome, OpResponse, Operation, Otherwise, Refusal, RequestId, Write, WritePart},
+    state::{Check, Exemption, OpOutcome, OpResponse, Operation, Otherwise, Refusal, Write, WritePart},
 };
 
 /// Allowance for the keys, names and metadata in a body, in addition to twice the limit on values. Twice, because text is escaped and bytes
@@ -39,6 +39,8 @@ const BODY_OVERHEAD: u64 = 1 << 20;
 struct BatchBody<'b> {
     #[serde(default = "default_atomic", deserialize_with = "crate::http::request::boolean::required")]
     atomic: bool,
+    #[serde(default)]
+    r#if: BoundedList<RawCheck>,
     #[serde(borrow)]
     ops: BoundedList<RawOperation<'b>>,
 }
@@ -81,9 +83,9 @@ struct Executed {
 
 pub(in crate::http) async fn batch(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
     let parse = |body: &Bytes, now_ms, max_ops| {
-        let BatchBody { atomic, ops } = json::parse(body)?;
+        let BatchBody { atomic, r#if, ops } = json::parse(body)?;
         Ok(ParsedRequest {
-            checks: Vec::new(),
+            checks: convert_checks(r#if.into_vec(max_ops)?)?,
             operations: convert(ops.into_vec(max_ops)?, body, "/ops", now_ms)?,
             otherwise: None,
             atomic,
@@ -113,13 +115,8 @@ pub(in crate::http) async fn batch(ctx: &mut RequestContext, tenant: String) -> 
 pub(in crate::http) async fn transaction(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
     let parse = |body: &Bytes, now_ms, max_ops| {
         let TransactionBody { r#if, then, r#else } = json::parse(body)?;
-        let checks = r#if
-            .into_vec(max_ops)?
-            .into_iter()
-            .enumerate()
-            .map(|(index, check)| check.into_check(&format!("/if/{index}")));
         Ok(ParsedRequest {
-            checks: checks.collect::<Result<_, _>>()?,
+            checks: convert_checks(r#if.into_vec(max_ops)?)?,
             operations: convert(then.into_vec(max_ops)?, body, "/then", now_ms)?,
             otherwise: Some(convert(r#else.into_vec(max_ops)?, body, "/else", now_ms)?),
             atomic: true,
@@ -195,10 +192,7 @@ async fn execute(
     let undeclared: Vec<_> = undeclared_updates(&operations, WritePart::Operation)
         .chain(undeclared_updates(&otherwise, WritePart::Otherwise))
         .collect();
-    let propose = |write, request: Option<RequestId>| {
-        let request = request.map(Box::new);
-        app.write_with_updates(&admission, Write { request, ..write }, &undeclared, slicing, deadline)
-    };
+    let propose = |write: Write, request| app.write_with_updates(&admission, write.with_request(request), &undeclared, slicing, deadline);
     let outcome = ids.submit(write, propose).await?;
     let outcome = outcome.map_err(|rejected| explain_rejection(rejected, if has_else { "/then" } else { "/ops" }))?;
     if let app::WriteOutcome::Applied { results: outcomes, .. } = &outcome {
@@ -247,6 +241,11 @@ fn check_size<'o>(limits: &TenantLimits, parts: usize, operations: impl Iterator
         return Err(batch_too_large("bytes of values", limits.max_batch_size));
     }
     Ok(())
+}
+
+fn convert_checks(raw: Vec<RawCheck>) -> Result<Vec<Check>, Failure> {
+    let numbered = raw.into_iter().enumerate();
+    numbered.map(|(index, check)| check.into_check(&format!("/if/{index}"))).collect()
 }
 
 fn convert(raw: Vec<RawOperation<'_>>, body: &Bytes, list: &str, now_ms: u64) -> Result<Vec<(OpInfo, Operation)>, Failure> {

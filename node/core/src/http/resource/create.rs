@@ -3,7 +3,7 @@
 use axum::{http::header, response::Response};
 use kvfleet_api::header as kv;
 
-use super::write_response::build_idempotent;
+use super::write_response;
 use crate::{
     app::{Action, Keys, Verb, key_exists, refused, value_too_large},
     http::request::{
@@ -63,7 +63,7 @@ pub(in crate::http) async fn create(ctx: &mut RequestContext, tenant: String) ->
     ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop((body, share));
 
-    let mut response = build_idempotent(
+    let mut response = write_response::build(
         ctx,
         &principal,
         &admission.tenant().name,

@@ -8,7 +8,7 @@ use kvfleet_api::header as kv;
 
 use crate::{
     app::{Action, Keys, Verb, check_sizes},
-    http::request::{condition, context::RequestContext, headers, key, timestamp},
+    http::request::{condition, context::RequestContext, headers, idempotency::Payload, key, timestamp},
     protocol::problem::Failure,
     state::{Delete, Operation},
 };
@@ -20,8 +20,9 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String, pa
     let timestamp_ms = timestamp::from_query(&mut query)?;
     let ack = ctx.ack(&mut query)?;
     query.finish()?;
-    headers::check(ctx.headers(), &[kv::IF_REVISION], &[header::IF_MATCH])?;
+    headers::check(ctx.headers(), &[kv::IF_REVISION, kv::IDEMPOTENCY_KEY], &[header::IF_MATCH])?;
     let conditions = condition::for_write(ctx.headers())?;
+    let ids = ctx.request_ids(&[], Payload::Opaque, false)?;
     let deadline = ctx.deadline()?;
     ctx.body.expect_empty().await?;
 
@@ -30,7 +31,9 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String, pa
     check_sizes(admission.tenant(), &key, &[])?;
     let condition = conditions.resolve(&ctx.port.app, &principal, &action, &key, deadline).await?;
     let delete = Operation::Delete(Delete { key, condition }).with_timestamp(timestamp_ms);
-    let deletion = ctx.port.app.delete(&admission, delete, deadline).await?;
+    let app = &ctx.port.app;
+    let propose = |delete, request| app.delete(&admission, delete, request, deadline);
+    let deletion = ids.submit(delete, propose).await?;
     ctx.port.app.wait_for_ack(ack, deletion.revision, deadline).await?;
 
     let mut response = StatusCode::NO_CONTENT.into_response();

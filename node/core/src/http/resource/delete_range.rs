@@ -14,7 +14,7 @@ use super::scan::check_range;
 use crate::{
     app::{Action, Keys, ReadOptions, Verb},
     http::{
-        request::{context::RequestContext, headers, reject},
+        request::{context::RequestContext, headers, idempotency::Payload, reject},
         response::body,
     },
     protocol::problem::Failure,
@@ -31,7 +31,8 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) ->
     // Check this first, so that a misspelled `prefix` is reported and not treated as absent.
     query.finish()?;
     check_all(&prefix, all)?;
-    headers::check(ctx.headers(), &[], &[])?;
+    headers::check(ctx.headers(), &[kv::IDEMPOTENCY_KEY], &[])?;
+    let ids = ctx.request_ids(&[], Payload::Opaque, false)?;
     let range = ScanRange {
         prefix: Some(prefix.clone()),
         ..ScanRange::default()
@@ -54,7 +55,9 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) ->
             ..RangeDeleted::default()
         });
     }
-    let result = ctx.port.app.delete_range(&admission, prefix, deadline).await?;
+    let app = &ctx.port.app;
+    let propose = |prefix, request| app.delete_range(&admission, prefix, request, deadline);
+    let result = ids.submit(prefix, propose).await?;
     ctx.port.app.wait_for_ack(ack, result.revision, deadline).await?;
 
     let address = |revision| path::of(&path::of(path::DELETION, &tenant), revision);

@@ -7,7 +7,7 @@ use axum::{http::header, response::Response};
 use kvfleet_api::{Code, header as kv};
 use serde_json::value::RawValue;
 
-use super::write_response::build_idempotent;
+use super::{renewal, write_response};
 use crate::{
     app::{Action, Keys, PatchOptions, Slicing, UpdateFault, Verb, check_sizes, new_value_of_other_kind, refused, value_too_large},
     http::request::{
@@ -25,10 +25,17 @@ use crate::{
     },
     limits::scheduler,
     protocol::{json, problem::Failure},
-    state::{Kind, NewValue, Operation, Refusal, RequestId, Update, Write, WritePart},
+    state::{Kind, NewValue, Operation, Refusal, Update, Write, WritePart},
 };
 
 pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, path_key: Option<&str>) -> Result<Response, Failure> {
+    match update(ctx, &tenant, path_key).await {
+        Err(refusal) if refusal.0.code == Code::RateLimited => renewal::renew(ctx, &tenant, path_key, refusal).await,
+        outcome => outcome,
+    }
+}
+
+async fn update(ctx: &mut RequestContext, tenant: &str, path_key: Option<&str>) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
     let key = key::parse(path_key, &mut query)?;
@@ -46,7 +53,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
     let metadata = metadata::from_headers(ctx.headers())?;
     let deadline = ctx.deadline()?;
 
-    let action = Action::new(&tenant, Verb::Modify, Keys::One(&key), ctx.body.declared_len());
+    let action = Action::new(tenant, Verb::Modify, Keys::One(&key), ctx.body.declared_len());
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     check_sizes(admission.tenant(), &key, &metadata)?;
     let condition = conditions.resolve(&ctx.port.app, &principal, &action, &key, deadline).await?;
@@ -138,9 +145,8 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
         });
         let write = Write::single(admission.tenant().id, update.with_timestamp(timestamp_ms));
         let undeclared: &[WritePart] = if has_kind_header { &[] } else { &[WritePart::Operation(0)] };
-        let propose = |write, request: Option<RequestId>| {
-            let request = request.map(Box::new);
-            app.write_with_updates(&admission, Write { request, ..write }, undeclared, Slicing::Forbidden, deadline)
+        let propose = |write: Write, request| {
+            app.write_with_updates(&admission, write.with_request(request), undeclared, Slicing::Forbidden, deadline)
         };
         let outcome = ids.submit(write, propose).await?.map_err(|rejected| match rejected.fault {
             UpdateFault::Ambiguous(effect) => ambiguous_value(&effect),
@@ -154,7 +160,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
     ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop(share);
     let tenant_name = &admission.tenant().name;
-    build_idempotent(ctx, &principal, tenant_name, &key, &result, PreferReturn::Representation, deadline).await
+    write_response::build(ctx, &principal, tenant_name, &key, &result, PreferReturn::Representation, deadline).await
 }
 
 fn ambiguous_value(effect: &str) -> Failure {

@@ -5,12 +5,14 @@ use kvfleet_api::header as kv;
 
 use super::write_response;
 use crate::{
-    app::{self, Action, Keys, Verb, check_collection, check_sizes, value_too_large},
+    app::{Action, Keys, Verb, check_collection, check_sizes, refused, value_too_large},
     http::request::{
         body::BufferedBody,
         condition,
         context::RequestContext,
-        expiry, headers, key,
+        expiry, headers,
+        idempotency::Payload,
+        key,
         kind::{self, DeclaredKind},
         metadata,
         prefer::PreferReturn,
@@ -31,7 +33,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: &str, path_ke
     query.finish()?;
     headers::check(
         ctx.headers(),
-        &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX, kv::METADATA],
+        &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX, kv::METADATA, kv::IDEMPOTENCY_KEY],
         &[header::IF_MATCH, header::IF_NONE_MATCH],
     )?;
     let conditions = condition::for_write(ctx.headers())?;
@@ -56,6 +58,9 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: &str, path_ke
     check_collection(declared.kind, declared.content_type.as_deref(), &value)?;
 
     let DeclaredKind { kind, content_type } = declared;
+    let payload = if kind == Kind::Json { Payload::JsonValue } else { Payload::Opaque };
+    let returns_record = PreferReturn::parse(ctx.headers()) == Some(PreferReturn::Representation);
+    let ids = ctx.request_ids(&value, payload, returns_record)?;
     let put = Put {
         key: key.to_string(),
         value,
@@ -67,17 +72,19 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: &str, path_ke
     };
     // Restart the deadline: the time of the upload does not count against it.
     let deadline = ctx.deadline()?;
-    let written = match timestamp_ms {
-        None => ctx.port.app.put(&admission, put, deadline).await?,
+    let app = &ctx.port.app;
+    let result = match timestamp_ms {
+        None => ids.submit(put, |put, request| app.put(&admission, put, request, deadline)).await?,
         timestamp_ms => {
             let put = Operation::Put(put).with_timestamp(timestamp_ms);
-            app::put_result(Box::pin(ctx.port.app.write_one(&admission, put, deadline)).await?)?
+            let propose = |put, request| app.write_once(&admission, put, request, deadline);
+            Box::pin(ids.submit(put, propose)).await?.map_err(refused)?
         }
     };
-    ctx.port.app.wait_for_ack(ack, Some(written.revision), deadline).await?;
+    ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop(share);
 
-    let mut response = write_response::build(ctx, &principal, &tenant.name, &key, &written, PreferReturn::Minimal, deadline).await;
+    let mut response = write_response::build(ctx, &principal, &tenant.name, &key, &result, PreferReturn::Minimal, deadline).await?;
     response.headers_mut().insert(header::LOCATION, key::location(&tenant.name, &key));
     Ok(response)
 }

@@ -5,7 +5,6 @@ use axum::{
     http::{HeaderName, HeaderValue, StatusCode},
     response::{IntoResponse, Response},
 };
-use kvfleet_api::header as kv;
 use tokio::time::Instant;
 
 use super::get::read_back;
@@ -25,50 +24,35 @@ pub(super) async fn build(
     principal: &Principal,
     tenant: &str,
     key: &str,
-    written: &PutResult,
-    default: PreferReturn,
-    deadline: Instant,
-) -> Response {
-    let item = match PreferReturn::parse(ctx.headers()).unwrap_or(default) {
-        PreferReturn::Minimal => None,
-        // The write has succeeded, so a failure to read the record back is ignored.
-        PreferReturn::Representation => Box::pin(read_back(ctx, principal, tenant, key, written.revision, deadline))
-            .await
-            .ok(),
-    };
-    with_item(ctx, item, written)
-}
-
-/// Like `build`, for an endpoint that supports `Idempotency-Key`.
-pub(super) async fn build_idempotent(
-    ctx: &mut RequestContext,
-    principal: &Principal,
-    tenant: &str,
-    key: &str,
     result: &OpResponse,
     default: PreferReturn,
     deadline: Instant,
 ) -> Result<Response, Failure> {
-    let written = result.written().ok_or_else(|| unexpected("the result of another operation"))?;
-    if !ctx.headers().contains_key(kv::IDEMPOTENCY_KEY) {
-        return Ok(build(ctx, principal, tenant, key, &written, default, deadline).await);
-    }
-    let app = ctx.port.app.clone();
+    let written = put_result(result)?;
     let item = match (PreferReturn::parse(ctx.headers()).unwrap_or(default), result.record()) {
         (PreferReturn::Minimal, _) => None,
-        (PreferReturn::Representation, Some(record)) if may_read(&app, principal, tenant, key, deadline).await => {
+        (PreferReturn::Representation, Some(record)) if may_read(&ctx.port.app, principal, tenant, key, deadline).await => {
             let json = item::encode(key, &record, record.updated_at_ms);
             let mut response = body::with_type("application/json", json.into());
             set_written(&written, response.headers_mut());
             Some(response)
         }
         (PreferReturn::Representation, Some(_)) => None,
-        // The record was too large to cache.
+        // The write has succeeded, so a failure to read the record back is ignored.
         (PreferReturn::Representation, None) => Box::pin(read_back(ctx, principal, tenant, key, written.revision, deadline))
             .await
             .ok(),
     };
     Ok(with_item(ctx, item, &written))
+}
+
+/// Builds the response without the record, whatever the client prefers.
+pub(super) fn build_minimal(ctx: &RequestContext, result: &OpResponse) -> Result<Response, Failure> {
+    Ok(with_item(ctx, None, &put_result(result)?))
+}
+
+fn put_result(result: &OpResponse) -> Result<PutResult, Failure> {
+    result.written().ok_or_else(|| unexpected("the result of another operation"))
 }
 
 /// A token may have only the write scope.

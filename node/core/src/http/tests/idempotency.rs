@@ -136,8 +136,6 @@ async fn other_routes_refuse_the_header() {
     let client = Client::new().await;
     for (method, path, body) in [
         ("GET", "keys/a", ""),
-        ("PUT", "keys/a", "x"),
-        ("DELETE", "keys/a", ""),
         ("POST", "batch/get", r#"{"keys":["a"]}"#),
         ("POST", "import", ""),
     ] {

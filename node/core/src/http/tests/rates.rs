@@ -200,6 +200,16 @@ async fn bytes_count_in_both_directions() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn allowance_for_renewals_is_bounded() {
+    let client = rate_limited(request_rate(1, 1)).await;
+    let started = Instant::now();
+    let renewals = (0..1_000).map(|_| client.call("PATCH", "keys/lock?ttl=1h", &[("kv-if-revision", "1")], ""));
+    let responses = futures::future::join_all(renewals).await;
+    let served = responses.iter().filter(|response| response.status != 429).count() as u128;
+    assert!((200..=203 + started.elapsed().as_millis() / 9).contains(&served), "{served}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_size_follows_the_tenant_limits() {
     let client = client_with(TenantLimits {
         max_batch_operations: 3,

@@ -86,9 +86,9 @@ async fn writes_admitted_before_the_commit_fail_as_retryable() {
     let condition = Condition::None;
     let delete = Operation::Delete(Delete { key, condition });
     let failures = [
-        app.delete(&admission, delete.clone(), deadline).await.unwrap_err(),
-        app.write_one(&admission, delete, deadline).await.unwrap_err(),
-        app.delete_range(&admission, "k".to_owned(), deadline).await.unwrap_err(),
+        app.delete(&admission, delete.clone(), None, deadline).await.unwrap_err(),
+        app.write_once(&admission, delete, None, deadline).await.unwrap_err(),
+        app.delete_range(&admission, "k".to_owned(), None, deadline).await.unwrap_err(),
     ];
     for failure in failures {
         let problem = failure.0;

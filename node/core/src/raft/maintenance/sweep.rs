@@ -68,7 +68,7 @@ impl Task {
                 let view = Arc::clone(view);
                 let scan = runtime::blocking(move || view.hidden_keys(tenant, None, limit.rows as usize));
                 let hidden = scan.await.ok()?.ok()??;
-                Some(Command::reap_range(tenant, hidden))
+                Some(Command::reap_range(tenant, hidden, None))
             }
             Task::ReapPages(tenant) => {
                 let view = Arc::clone(view);

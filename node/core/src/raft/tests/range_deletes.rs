@@ -43,7 +43,7 @@ async fn deleted_range_is_absent_everywhere_and_later_writes_survive() {
     let prefix = "a/".to_owned();
     let result = cluster
         .group(follower)
-        .propose(Command::DeleteRange { tenant, prefix }, deadline())
+        .propose(Command::delete_range(tenant, prefix), deadline())
         .await;
     assert!(matches!(result, Ok(Response::RangeDeleted(_))), "{result:?}");
     for key in ["a/0000", "a/1500", "a/2999"] {

@@ -31,15 +31,26 @@ impl Batch {
         Ok(row)
     }
 
-    /// Stores an idempotency record until `expires_ms`, replacing an expired one with the same id.
+    /// Stores an idempotency record until `expires_ms`, replacing any with the same id.
     pub(crate) fn put_request(&mut self, tenant: TenantId, id: u128, expires_ms: u64, payload: Bytes) -> Result<(), StoreError> {
-        if let Some(row) = self.rows.get(Keyspace::Requests, &keys::request(tenant, id))? {
-            self.remove_request(&RequestRow { tenant, id, row })?;
-        }
+        let key = keys::request(tenant, id);
+        let old = self.rows.get(Keyspace::Requests, &key)?;
+        let old_expires_ms = old.as_ref().map(decode).transpose()?.map(|(expires_ms, _)| expires_ms);
         let row = fields::encode(&(expires_ms, payload));
         self.touch(2, row.len() as u64);
-        self.change_usage(tenant, |usage| usage.request_bytes += charge(&row));
-        self.replace_request_row(keys::request(tenant, id), None, Some(row));
+        let freed = old.as_ref().map_or(0, charge);
+        self.change_usage(tenant, |usage| {
+            usage.request_bytes = usage.request_bytes.saturating_sub(freed) + charge(&row)
+        });
+        self.replace_request_row(key, old.as_ref(), Some(row));
+        // Every removed index row is a tombstone that the next reap has to pass.
+        if old_expires_ms == Some(expires_ms) {
+            return Ok(());
+        }
+
+        if let Some(old_expires_ms) = old_expires_ms {
+            self.replace_request_row(keys::request_expiry(old_expires_ms, tenant, id), Some(&Bytes::new()), None);
+        }
         self.replace_request_row(keys::request_expiry(expires_ms, tenant, id), None, Some(Bytes::new()));
         let first = self.tables.request_expiry_ms.map_or(expires_ms, |first| first.min(expires_ms));
         self.tables.request_expiry_ms = Some(first);

@@ -9,7 +9,7 @@ use kvfleet_api::{
     tenant::{TenantConfig, TenantOptions, TenantRequest, Weight},
 };
 
-use super::{refusal::ApplyError, response::Response, shard, write::Write};
+use super::{refusal::ApplyError, request_id::RequestId, response::Response, shard, write::Write};
 use crate::{
     state::{
         access::TenantAccess,
@@ -24,7 +24,7 @@ use crate::{
         maintenance::{self, WorkLimit},
         operation::Operation,
         paging::{self, PagingEvent},
-        rows::pages::UnownedPages,
+        rows::{pages::UnownedPages, ranges::RangeProgress},
         tenants::{self, TenantId},
         transfers::{self, TransferCommand},
         view::{expired::OldTombstones, ranges::HiddenKeys},
@@ -92,6 +92,7 @@ pub enum Command {
         tenant: TenantId,
         /// An empty prefix matches all records.
         prefix: String,
+        request: Option<Box<RequestId>>,
     },
     /// Removes records hidden by a range delete. The proposer selects the keys, so that apply does not have to scan.
     ReapRange {
@@ -101,6 +102,8 @@ pub enum Command {
         keys: Vec<String>,
         /// No other hidden record precedes this key. `None` if no others remain.
         next: Option<String>,
+        /// The range delete's request, whose cached response gets the count once no record remains.
+        request: Option<Box<RequestId>>,
     },
     /// Removes tombstones. The proposer selects the keys, so that apply does not have to scan.
     ReapTombstones {
@@ -148,9 +151,14 @@ impl Command {
         let level_of = |config: &TenantConfig| Level(config.limits.level()).max(Level::FLOOR);
         match self {
             Command::PutTenant { config, .. } | Command::PutTenantAccess { config, .. } => level_of(config),
-            Command::Transfer(command) => command.new_tenants().into_iter().map(level_of).max().unwrap_or(Level::FLOOR),
-            Command::Write(_)
-            | Command::Sweep { .. }
+            Command::Transfer(command) => {
+                let has_slots = matches!(command, TransferCommand::LoadRows { rows, .. } if rows.has_slots());
+                let least = if has_slots { Level::SEQUENCES } else { Level::FLOOR };
+                command.new_tenants().into_iter().map(level_of).fold(least, Level::max)
+            }
+            Command::Write(write) => write.level(),
+            Command::DeleteRange { request: Some(_), .. } | Command::ReapRange { request: Some(_), .. } => Level::SEQUENCES,
+            Command::Sweep { .. }
             | Command::Reap { .. }
             | Command::ReleaseTenant { .. }
             | Command::DeleteTenant { .. }
@@ -183,8 +191,8 @@ choice!("command", Command {
     8 = SpendToken { 1 = token, 2 = member, 3 = expires_at_ms },
     9 = SweepTenant { 1 = tenant, 2 = keys, 3 = bytes },
     10 = RaiseLevel { 1 = level },
-    11 = DeleteRange { 1 = tenant, 2 = prefix },
-    12 = ReapRange { 1 = tenant, 2 = revision, 3 = keys, 4 = next },
+    11 = DeleteRange { 1 = tenant, 2 = prefix, 3 = request },
+    12 = ReapRange { 1 = tenant, 2 = revision, 3 = keys, 4 = next, 5 = request },
     13 = ReapTombstones { 1 = tenant, 2 = keys, 3 = until_ms, 4 = next_ms },
     14 = Converted(command),
     15 = PutTenantAccess { 1 = name, 2 = config, 3 = access, 4 = weight, 5 = options },
@@ -222,13 +230,21 @@ impl Command {
         Command::Write(Write::single(tenant, operation))
     }
 
-    pub fn reap_range(tenant: TenantId, hidden: HiddenKeys) -> Self {
+    /// Builds a range delete without a request id.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn delete_range(tenant: TenantId, prefix: String) -> Self {
+        let request = None;
+        Command::DeleteRange { tenant, prefix, request }
+    }
+
+    pub fn reap_range(tenant: TenantId, hidden: HiddenKeys, request: Option<RequestId>) -> Self {
         let HiddenKeys { revision, keys, next } = hidden;
         Command::ReapRange {
             tenant,
             revision,
             keys,
             next,
+            request: request.map(Box::new),
         }
     }
 
@@ -275,13 +291,19 @@ impl Command {
             Command::RaiseLevel { level } => shard::raise_level(batch, level)?,
             Command::CorrectDigest { drift, previous_ms } => shard::correct_digest(batch, drift, previous_ms),
 
-            Command::DeleteRange { tenant, prefix } => maintenance::range::delete(batch, now_ms, tenant, prefix)?,
+            Command::DeleteRange { tenant, prefix, request } => maintenance::range::delete(batch, now_ms, tenant, prefix, request)?,
             Command::ReapRange {
                 tenant,
                 revision,
                 keys,
                 next,
-            } => maintenance::range::reap(batch, tenant, revision, keys, next)?,
+                request,
+            } => match (maintenance::range::reap(batch, tenant, revision, keys, next)?, request) {
+                (done @ Response::RangeDeleted(RangeProgress { more: false, .. }), Some(request)) => {
+                    request.amend(batch, now_ms, tenant, done)?
+                }
+                (response, _) => response,
+            },
             Command::ReapTombstones {
                 tenant,
                 keys,

@@ -116,6 +116,12 @@ pub enum Refusal {
         /// In bytes.
         limit: u64,
     },
+    /// A request with the same idempotency key and a higher sequence was applied.
+    SequenceOutdated {
+        latest: u64,
+    },
+    /// The request was applied before, but its response was too large for its slot.
+    ResponseDropped,
     /// The stored record or tombstone has a later timestamp.
     StaleTimestamp {
         /// Unix milliseconds.
@@ -201,6 +207,8 @@ choice!("refusal", Refusal {
     34 = DamagedCollection,
     35 = TooManyPages { 1 = limit },
     36 = TenantLocked,
+    37 = SequenceOutdated { 1 = latest },
+    38 = ResponseDropped,
 });
 
 /// An error that aborts a command.

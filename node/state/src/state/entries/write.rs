@@ -15,6 +15,7 @@ use super::{
 };
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
+use crate::state::level::Level;
 use crate::state::operation::{
     Operation,
     checks::{self, Condition},
@@ -107,6 +108,13 @@ impl Write {
         Write::new(tenant, vec![operation])
     }
 
+    /// Sets the idempotency id.
+    #[must_use]
+    pub fn with_request(self, request: Option<RequestId>) -> Self {
+        let request = request.map(Box::new);
+        Write { request, ..self }
+    }
+
     /// Whether the main branch changes a record or a setting.
     pub fn has_changes(&self) -> bool {
         !self.operations.is_empty() || self.notifications.is_some()
@@ -122,6 +130,17 @@ impl Write {
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         let checked = self.checks.iter().map(|check| check.key.as_str());
         checked.chain(self.all_operations().map(Operation::key))
+    }
+
+    /// Returns the feature level that the write's conditions need.
+    pub(super) fn level(&self) -> Level {
+        let checked = self.checks.iter().map(|check| check.condition);
+        let mut conditions = checked.chain(self.all_operations().map(Operation::condition));
+        if conditions.any(|condition| matches!(condition, Condition::CreateRevision(_))) {
+            Level::FENCED_WRITES
+        } else {
+            Level::FLOOR
+        }
     }
 
     /// Takes the eviction candidates, excluding the write's own keys.
@@ -239,7 +258,7 @@ impl Write {
 impl Check {
     fn evaluate(&self, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<(), ApplyError> {
         let record = batch.record(tenant.id, &self.key)?.filter(|record| !record.is_expired(now_ms));
-        Ok(checks::condition(self.condition, record.map(|record| record.revision))?)
+        Ok(checks::condition(self.condition, record.as_deref())?)
     }
 }
 

@@ -3,10 +3,16 @@
 //! Nothing here scans a range: after many deletions an LSM scan traverses all their tombstones to find the next row, which would stall
 //! every member and all later writes. Instead the proposer selects the keys from a view that includes the range delete.
 
+use std::sync::Arc;
+
 use crate::{
     state::{
         batch::Batch,
-        entries::{refusal::Refusal, response::Response},
+        entries::{
+            refusal::{ApplyError, Refusal},
+            request_id::RequestId,
+            response::Response,
+        },
         operation::checks,
         rows::ranges::{self, RangeDelete, RangeProgress},
         tenants::TenantId,
@@ -15,8 +21,23 @@ use crate::{
 };
 
 /// Hides all records whose key starts with `prefix`.
-pub(crate) fn delete(batch: &mut Batch, now_ms: u64, tenant: TenantId, prefix: String) -> Result<Response, Refusal> {
-    checks::writable(batch.tables.write_target(tenant)?)?;
+pub(crate) fn delete(
+    batch: &mut Batch,
+    now_ms: u64,
+    tenant: TenantId,
+    prefix: String,
+    request: Option<Box<RequestId>>,
+) -> Result<Response, ApplyError> {
+    let target = Arc::clone(batch.tables.write_target(tenant)?);
+    checks::writable(&target)?;
+    let delete = |batch: &mut Batch| Ok(hide(batch, now_ms, tenant, prefix)?);
+    match request {
+        Some(request) => request.apply_once(batch, now_ms, &target, None, delete),
+        None => delete(batch),
+    }
+}
+
+fn hide(batch: &mut Batch, now_ms: u64, tenant: TenantId, prefix: String) -> Result<Response, Refusal> {
     if batch.tables.ranges.of(tenant).len() >= ranges::MAX_PENDING {
         let limit = ranges::MAX_PENDING as u64;
         return Err(Refusal::TooManyRangeDeletes { limit });

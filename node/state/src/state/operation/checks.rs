@@ -10,7 +10,7 @@ use kvfleet_api::{
 
 use crate::state::codec::numbered::choice;
 use crate::state::entries::refusal::Refusal;
-use crate::state::rows::{list::List, usage::QuotaUsage};
+use crate::state::rows::{list::List, record::Header, usage::QuotaUsage};
 use crate::state::tenants::Tenant;
 
 /// Checks that the tenant accepts writes.
@@ -33,18 +33,21 @@ pub enum Condition {
     Absent,
     /// The record has this revision (`If-Match: "42"`, `KV-If-Revision: 42`).
     Revision(u64),
+    /// The record was created at this revision, however often it has changed since.
+    CreateRevision(u64),
 }
 
-choice!("condition", Condition or None { 1 = Present, 2 = Absent, 3 = Revision(revision) });
+choice!("condition", Condition or None { 1 = Present, 2 = Absent, 3 = Revision(revision), 4 = CreateRevision(revision) });
 
-/// Checks a precondition. `revision` is `None` if the record is absent or expired.
-pub(crate) fn condition(condition: Condition, revision: Option<u64>) -> Result<(), Refusal> {
-    let current = revision.unwrap_or(0);
+/// Checks a precondition. `record` is `None` if it is absent or expired.
+pub fn condition(condition: Condition, record: Option<&Header>) -> Result<(), Refusal> {
+    let current = record.map_or(0, |record| record.revision);
     let holds = match condition {
         Condition::None => true,
         Condition::Present => current != 0,
         Condition::Absent => current == 0,
         Condition::Revision(expected) => current == expected,
+        Condition::CreateRevision(expected) => record.is_some_and(|record| record.create_revision == expected),
     };
     if holds {
         Ok(())

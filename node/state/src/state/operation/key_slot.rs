@@ -101,7 +101,7 @@ impl<'t> KeySlot<'t> {
 
     /// Checks the precondition, and that the stored record or tombstone is not newer than the operation.
     pub(super) fn check(&self, condition: Condition) -> Result<(), Refusal> {
-        checks::condition(condition, self.live().map(|record| record.revision))?;
+        checks::condition(condition, self.live().map(|record| &**record))?;
         let updated_at_ms = || self.live().map(|record| record.updated_at_ms);
         self.time.check(self.timestamp_ms().or_else(updated_at_ms))
     }

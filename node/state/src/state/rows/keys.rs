@@ -73,6 +73,8 @@ pub const TOKENS: &[u8] = b"tokens";
 pub const DIGEST: &[u8] = b"digest";
 /// `meta`: the time of the last correction of the digest.
 pub const DIGEST_CORRECTED: &[u8] = b"digest_corrected";
+/// `meta`: the last revision before each rebuild.
+pub const REBUILDS: &[u8] = b"rebuilds";
 /// `meta`: the long write that is in progress.
 pub const LONG_WRITE: &[u8] = b"long_write";
 

@@ -1,5 +1,7 @@
 //! Tests of writes that are retried with the same request id.
 
+mod sequences;
+
 use super::*;
 use crate::state::{
     entries::{command, request_id},
@@ -21,6 +23,7 @@ fn id(key: u128, content: u128) -> RequestId {
         key,
         content,
         returns_record: false,
+        sequence: 0,
     }
 }
 

@@ -96,3 +96,25 @@ fn snapshot_of_a_higher_level_is_refused_at_its_header() {
         (SnapshotError::Store(StoreError::NotReplaceable), true)
     ));
 }
+
+#[test]
+fn rebuild_skips_revisions_only_from_its_level() {
+    use crate::state::rebuild::SKIPPED_REVISIONS;
+
+    for (level, skipped) in [(10, 0), (11, SKIPPED_REVISIONS)] {
+        let mut shard = TestShard::with_tenant(TenantLimits::default());
+        shard.run_all((2..=level).map(raise));
+        let last = shard.view().revision();
+        for term in [2, 1_000_000_000, 1_000_000_001] {
+            shard.index += 1;
+            let id = EntryId { term, index: shard.index };
+            let body = EntryBody::Blank;
+            shard.machine.apply(vec![CommittedEntry { id, body }]).unwrap();
+        }
+        let view = shard.reopen().view();
+        let next = last + skipped;
+        assert_eq!(view.revision(), next);
+        let lost = [last, last + 1, next].map(|revision| view.revision_after_loss(revision));
+        assert_eq!(lost, [None, (skipped > 0).then_some(next), None]);
+    }
+}

@@ -16,6 +16,7 @@ const KEYS: u64 = 6;
 struct Row {
     value: String,
     revision: u64,
+    create_revision: u64,
     expires: Option<u64>,
     /// The id of a paged list.
     pages: Option<u64>,
@@ -156,12 +157,13 @@ impl Model {
                 }
                 swept(due.len() as u32, more)
             }
-            Command::DeleteRange { tenant, prefix } => self.delete_range(now, tenant.0, prefix),
+            Command::DeleteRange { tenant, prefix, .. } => self.delete_range(now, tenant.0, prefix),
             Command::ReapRange {
                 tenant,
                 revision,
                 keys,
                 next,
+                ..
             } => self.reap_range(tenant.0, *revision, keys, next.is_some()),
             Command::ReapPages { tenant, sets } => self.reap_pages(tenant.0, sets),
             other => panic!("{other:?} is not part of the model"),
@@ -276,6 +278,7 @@ impl Model {
         let row = Row {
             value: String::from_utf8(value.to_vec()).unwrap(),
             revision: self.revision,
+            create_revision: live.as_ref().map_or(self.revision, |row| row.create_revision),
             expires,
             pages: None,
         };
@@ -311,6 +314,7 @@ impl Model {
             Condition::Present => live.is_some(),
             Condition::Absent => live.is_none(),
             Condition::Revision(expected) => current == expected,
+            Condition::CreateRevision(expected) => live.is_some_and(|row| row.create_revision == expected),
         };
         (!met).then_some(Refusal::PreconditionFailed { current })
     }
@@ -325,6 +329,7 @@ fn condition(rng: &mut Rng, revision: u64) -> Condition {
         0 => Condition::Present,
         1 => Condition::Absent,
         2 => Condition::Revision(revision.saturating_sub(rng.u64(..5))),
+        3 => Condition::CreateRevision(revision.saturating_sub(rng.u64(..8))),
         _ => Condition::None,
     }
 }
@@ -368,13 +373,10 @@ fn command(rng: &mut Rng, revision: u64, view: &View) -> Command {
         0 => Command::Sweep {
             limit: WorkLimit::rows(rng.u64(..4) as u32),
         },
-        10 => Command::DeleteRange {
-            tenant,
-            prefix: "k".repeat(rng.u64(..8) as usize),
-        },
+        10 => Command::delete_range(tenant, "k".repeat(rng.u64(..8) as usize)),
         // The keys come from an older view, as when other commands are applied between the proposer's read and its entry.
         11 => match view.hidden_keys(tenant, None, rng.u64(..4) as usize).unwrap() {
-            Some(hidden) => Command::reap_range(tenant, hidden),
+            Some(hidden) => Command::reap_range(tenant, hidden, None),
             None => Command::single(tenant, operation(rng, revision)),
         },
         1..=4 => Command::Write(Write {
@@ -515,6 +517,7 @@ fn to_row(record: Record) -> Row {
     Row {
         value: String::from_utf8(record.value.to_vec()).unwrap(),
         revision: record.revision,
+        create_revision: record.create_revision,
         expires: record.expires_at_ms,
         pages: record.paged().map(|paged| paged.id),
     }

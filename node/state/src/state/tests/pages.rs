@@ -35,7 +35,7 @@ fn queue_json() -> Option<String> {
 
 fn delete_range(prefix: &str) -> Command {
     let prefix = prefix.to_owned();
-    Command::DeleteRange { tenant: ACME, prefix }
+    Command::delete_range(ACME, prefix)
 }
 
 impl TestShard {
@@ -173,6 +173,7 @@ fn update_changes_only_the_owner() {
         key: 1,
         content: 2,
         returns_record: true,
+        sequence: 0,
     };
     let revision = shard.view().revision() + 1;
     let response = shard.run(Command::Write(Write {

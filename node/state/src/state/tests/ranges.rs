@@ -11,7 +11,7 @@ use crate::storage::Rows;
 fn delete_range(prefix: &str) -> Command {
     let tenant = ACME;
     let prefix = prefix.to_owned();
-    Command::DeleteRange { tenant, prefix }
+    Command::delete_range(tenant, prefix)
 }
 
 /// Reaps up to `max_keys` records hidden by the oldest range delete, as the leader does.
@@ -21,7 +21,7 @@ fn reap(shard: &mut TestShard, max_keys: usize) -> Response {
         .hidden_keys(ACME, None, max_keys)
         .unwrap()
         .expect("a range delete is pending");
-    shard.run(Command::reap_range(ACME, hidden))
+    shard.run(Command::reap_range(ACME, hidden, None))
 }
 
 /// Writes one record per key, 1,000 per write.
@@ -138,7 +138,7 @@ fn record_written_after_a_range_delete_survives() {
             kept.insert(next);
             writes += 1;
         }
-        let response = shard.run(Command::reap_range(ACME, hidden));
+        let response = shard.run(Command::reap_range(ACME, hidden, None));
         assert!(matches!(response, Response::RangeDeleted(_)), "{response:?}");
         steps += 1;
         shard = shard.reopen();
@@ -164,13 +164,13 @@ fn stale_reap_changes_nothing() {
     let short = hidden(&shard, 1);
     let long = hidden(&shard, 3);
     let whole = hidden(&shard, 4);
-    assert_eq!(shard.run(Command::reap_range(ACME, long.clone())), range_deleted(6, 3, true));
-    assert_eq!(shard.run(Command::reap_range(ACME, short)), range_deleted(6, 3, true));
+    assert_eq!(shard.run(Command::reap_range(ACME, long.clone(), None)), range_deleted(6, 3, true));
+    assert_eq!(shard.run(Command::reap_range(ACME, short, None)), range_deleted(6, 3, true));
     assert_eq!(hidden(&shard, 4).keys, ["a/3"]);
     shard.put("a/0", "new");
-    assert_eq!(shard.run(Command::reap_range(ACME, whole)), range_deleted(6, 4, false));
+    assert_eq!(shard.run(Command::reap_range(ACME, whole, None)), range_deleted(6, 4, false));
     let revision = shard.view().revision();
-    assert_eq!(shard.run(Command::reap_range(ACME, long)), swept(0, false));
+    assert_eq!(shard.run(Command::reap_range(ACME, long, None)), swept(0, false));
     assert_eq!(
         (visible_keys(&shard, "a/"), shard.view().revision()),
         (vec!["a/0".to_owned()], revision)
@@ -267,7 +267,7 @@ fn range_delete_entries_never_scan_the_store() {
     assert_eq!((backlog.records, backlog.more), (10_000, true));
 
     let hidden = view.hidden_keys(ACME, None, 500).unwrap().unwrap();
-    let (progress, _, reads, ranges, writes) = cost(Command::reap_range(ACME, hidden));
+    let (progress, _, reads, ranges, writes) = cost(Command::reap_range(ACME, hidden, None));
     assert_eq!((progress.deleted, progress.more, reads, ranges), (500, true, 500, 0));
     assert!(writes < 510, "{writes}");
 }

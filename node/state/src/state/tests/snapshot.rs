@@ -77,10 +77,7 @@ fn wait_until_removed(path: &Path) {
 #[test]
 fn snapshot_round_trips() {
     let mut source = sample_shard();
-    source.run(Command::DeleteRange {
-        tenant: ACME,
-        prefix: "k1".to_owned(),
-    });
+    source.run(Command::delete_range(ACME, "k1".to_owned()));
     let view = source.view();
     let (mut target, stores) = empty_target();
     let received = receive_into(&frames(&view), ORIGIN, || stores.create_next()).unwrap();
@@ -104,7 +101,7 @@ fn snapshot_round_trips() {
         shard.advance(5_000);
         let hidden = shard.view().hidden_keys(ACME, None, 50).unwrap().unwrap();
         let limit = WorkLimit::rows(50);
-        shard.run_all([put("k111", "1"), Command::Sweep { limit }, Command::reap_range(ACME, hidden)])
+        shard.run_all([put("k111", "1"), Command::Sweep { limit }, Command::reap_range(ACME, hidden, None)])
     };
     assert_eq!(apply_more(&mut target), apply_more(&mut source));
     drop((installed, stores, view));

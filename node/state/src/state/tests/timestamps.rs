@@ -137,11 +137,11 @@ fn timestamp_outlives_expiry_eviction_and_range_delete() {
         shard.advance(1_000);
         let tenant = ACME;
         let prefix = "range/".to_owned();
-        shard.run(Command::DeleteRange { tenant, prefix });
+        shard.run(Command::delete_range(tenant, prefix));
         if is_swept {
             shard.sweep(10);
             let hidden = shard.view().hidden_keys(ACME, None, 10).unwrap().unwrap();
-            shard.run(Command::reap_range(ACME, hidden));
+            shard.run(Command::reap_range(ACME, hidden, None));
             assert_eq!(tombstones(&shard).0, 2 * 3);
         }
         for key in ["expired", "evicted"] {

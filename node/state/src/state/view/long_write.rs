@@ -76,7 +76,7 @@ impl View {
                 usage = usage.without(row);
                 return Ok(None);
             }
-            checks::condition(condition, row.live.then_some(header.revision))?;
+            checks::condition(condition, row.live.then_some(&header))?;
             own_usage.bytes += row.charge;
             own_usage.keys += u64::from(row.live);
             Ok(Some(row))

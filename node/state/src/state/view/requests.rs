@@ -5,7 +5,7 @@ use crate::{
     state::{
         entries::{
             refusal::Refusal,
-            request_id::{self, RequestId},
+            request_id::{Lookup, RequestId},
             response::Response,
         },
         rows::keys,
@@ -17,8 +17,10 @@ use crate::{
 impl View {
     /// Returns the response that the state machine would give to a retry, or `None` if the request has not been applied. Blocks.
     pub fn cached_response(&self, tenant: TenantId, request: &RequestId) -> Result<Option<Result<Response, Refusal>>, StoreError> {
-        let row = self.reader.get(Keyspace::Requests, &keys::request(tenant, request.key))?;
-        let cached = row.map(|row| request_id::decode_cached(&row, self.tables.clock_ms)).transpose()?;
-        Ok(cached.flatten().map(|cached| cached.response_for(request)))
+        let read = |id| self.reader.get(Keyspace::Requests, &keys::request(tenant, id));
+        Ok(match request.look_up(self.tables.level, self.tables.clock_ms, read)? {
+            Lookup::Settled(response) => Some(response),
+            Lookup::Successor | Lookup::Unknown => None,
+        })
     }
 }

@@ -57,12 +57,9 @@ pub(super) fn command(rng: &mut Rng, view: &View, now_ms: u64) -> Command {
         5..9 => account(accounts::create_user(pick(rng, ["ada", "bob"]), rng.u128(..))),
         9..11 => account(accounts::update_user("ada", None, Some(&rng.u8(..).to_string()), None)),
         11..13 => account(accounts::delete_user("ada")),
-        13..21 => Command::DeleteRange {
-            tenant,
-            prefix: pick(rng, ["", "a", "a/", "b/"]).to_owned(),
-        },
+        13..21 => Command::delete_range(tenant, pick(rng, ["", "a", "a/", "b/"]).to_owned()),
         21..35 => match view.hidden_keys(tenant, None, limit.rows as usize).unwrap() {
-            Some(hidden) => Command::reap_range(tenant, hidden),
+            Some(hidden) => Command::reap_range(tenant, hidden, None),
             None => Command::Reap { limit },
         },
         35..45 => Command::Sweep { limit },

@@ -137,6 +137,7 @@ pub(in crate::http) enum OpType {
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct RawCondition {
     pub(super) revision: Option<u64>,
+    pub(super) create_revision: Option<u64>,
     #[serde(default, deserialize_with = "boolean::optional")]
     pub(super) exists: Option<bool>,
 }
@@ -147,6 +148,7 @@ pub(in crate::http) struct RawCondition {
 pub(in crate::http) struct RawCheck {
     pub(super) key: String,
     pub(super) revision: Option<u64>,
+    pub(super) create_revision: Option<u64>,
     #[serde(default, deserialize_with = "boolean::optional")]
     pub(super) exists: Option<bool>,
 }

@@ -21,7 +21,11 @@ fn every_removal_of_the_owner_frees_the_quota_and_leaves_the_pages_to_the_reaper
         },
         |shard| {
             shard.run(delete_range(""));
-            shard.run(Command::reap_range(ACME, shard.view().hidden_keys(ACME, None, 9).unwrap().unwrap()));
+            shard.run(Command::reap_range(
+                ACME,
+                shard.view().hidden_keys(ACME, None, 9).unwrap().unwrap(),
+                None,
+            ));
         },
         |shard| {
             let lru = kvfleet_api::tenant::Eviction::LeastRecentlyUsed;

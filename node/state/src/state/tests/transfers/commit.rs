@@ -36,7 +36,7 @@ fn commit_replaces_the_records_and_keeps_the_permanent_id() {
     let mut shard = TestShard::with_transfers();
     shard.run_all([put("small", "current"), put("only-current", "v"), timestamps::delete_at(START, "x")]);
     let prefix = "l".to_owned();
-    shard.run(Command::DeleteRange { tenant: ACME, prefix });
+    shard.run(Command::delete_range(ACME, prefix));
     shard.restore("t", mixed_entries());
 
     let LoadedRow::Record { header, .. } = mixed_entries().remove(0).row else {
@@ -186,7 +186,7 @@ fn write_admitted_before_a_commit_is_refused_as_retryable() {
     shard.restore("u", []);
     for tenant in [ACME, STAGED] {
         let prefix = String::new();
-        for command in [put_to(tenant, new_put("k", "v")), Command::DeleteRange { tenant, prefix }] {
+        for command in [put_to(tenant, new_put("k", "v")), Command::delete_range(tenant, prefix)] {
             assert_eq!(shard.run(command), refused(Refusal::TenantRestored));
         }
     }

@@ -30,6 +30,7 @@ fn request(key: u128) -> RequestId {
         key,
         content: 1,
         returns_record: false,
+        sequence: 0,
     }
 }
 
@@ -165,10 +166,7 @@ impl Move {
             idempotent(ACME, 1),
             token(1, START + 9_000_000),
             put_tenant("acme", TenantLimits::default()),
-            Command::DeleteRange {
-                tenant: ACME,
-                prefix: name(),
-            },
+            Command::delete_range(ACME, name()),
             Command::ReleaseTenant { name: name(), uid: uid() },
             Command::DeleteTenant { name: name(), uid: uid() },
         ] {
@@ -199,7 +197,7 @@ fn freeze_needs_the_copied_records_and_no_range_delete() {
     let tenant = moving.source.restore("r", []);
     let prefix = String::new();
     assert_eq!(moving.try_freeze(ACME), conflict(MoveRefusal::Restored));
-    moving.source.run(Command::DeleteRange { tenant, prefix });
+    moving.source.run(Command::delete_range(tenant, prefix));
     assert_eq!(moving.try_freeze(tenant), conflict(MoveRefusal::RangeDelete));
 }
 
@@ -376,6 +374,34 @@ fn passes_carry_exactly_the_idempotency_records_of_the_tenant() {
             assert_eq!(moved, source.cached_response(ACME, &request(key)).unwrap(), "{key}");
         }
     }
+}
+
+#[test]
+fn slot_moves_with_its_latest_request_and_needs_its_level() {
+    let numbered = |sequence: u64| RequestId {
+        sequence,
+        ..request(100 + u128::from(sequence))
+    };
+    let write = |sequence| Command::Write(Write::single(ACME, Operation::Put(new_put("k", "v"))).with_request(Some(numbered(sequence))));
+    let mut moving = Move::new();
+    for shard in [&mut moving.source, &mut moving.target] {
+        shard.run_all((8..=Level::SEQUENCES.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    }
+    moving.source.run(write(1));
+    let load = Command::Transfer(TransferCommand::LoadRows {
+        storage_id: moving.stage,
+        round: 1,
+        rows: moving.read_page(None),
+        number: None,
+    });
+    assert_eq!(load.level(), Level::SEQUENCES);
+    moving.target.run(load);
+
+    moving.source.run(write(2));
+    moving.complete();
+    let moved = |sequence| moving.target.view().cached_response(moving.stage, &numbered(sequence)).unwrap();
+    assert_eq!(moved(1), Some(Err(Refusal::SequenceOutdated { latest: 2 })));
+    assert!(matches!((moved(2), moved(3)), (Some(Ok(_)), None)));
 }
 
 #[test]

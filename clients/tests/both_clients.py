@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import httpx
 from harness.programs import TIMEOUT
 
-from kvfleet import AsyncChanges, AsyncClient, AsyncExport, AsyncLock, AsyncWatch, Client
+from kvfleet import AsyncChanges, AsyncClient, AsyncExport, AsyncLock, AsyncMirror, AsyncWatch, Client
 
 KINDS = ["blocking", "asyncio"]
 
@@ -30,7 +30,7 @@ class OnLoop:
         return self._view(asyncio.run_coroutine_threadsafe(on_loop(), self.loop).result(TIMEOUT))
 
     def _view(self, value):
-        is_asynchronous = isinstance(value, (AsyncClient, AsyncChanges, AsyncWatch, AsyncExport, AsyncLock, asyncio.Event))
+        is_asynchronous = isinstance(value, (AsyncClient, AsyncChanges, AsyncWatch, AsyncExport, AsyncLock, AsyncMirror, asyncio.Event))
         return OnLoop(value, self.loop) if is_asynchronous or inspect.isasyncgen(value) else value
 
     def __getattr__(self, name):
@@ -93,6 +93,10 @@ def in_thread(call):
     return future
 
 
+def is_feed(request):
+    return request.url.path.endswith("/changes")
+
+
 class Proxy(ThreadingHTTPServer):
     """Forwards requests to a member. `rule(request, forward)` returns the response, or None to break the connection."""
 
@@ -105,6 +109,8 @@ class Proxy(ThreadingHTTPServer):
         self.member = member
         self.rule = lambda request, forward: forward()
         self.requests = []
+        #: Returns what the client gets for a line of a feed, or None to break the connection.
+        self.feed_rule = lambda line: line
         self._stopped = threading.Event()
 
     def endpoint(self, tenant):
@@ -114,8 +120,8 @@ class Proxy(ThreadingHTTPServer):
         """A rule that neither forwards nor responds."""
         self._stopped.wait()
 
-    def polls(self):
-        return [request for request in self.requests if "since" in request.url.params]
+    def feeds(self):
+        return [request for request in self.requests if is_feed(request)]
 
     def __enter__(self):
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
@@ -131,20 +137,20 @@ class _Forwarder(BaseHTTPRequestHandler):
     def handle_request(self):
         self.close_connection = True
         content = self.rfile.read(int(self.headers.get("content-length", 0)))
-        headers = dict(self.headers) | {"Accept-Encoding": "identity"}
+        headers = {name.lower(): text for name, text in self.headers.items()} | {"accept-encoding": "identity"}
         request = httpx.Request(self.command, self.server.member.url + self.path, headers=headers, content=content)
         request.extensions["peer"] = self.client_address
         self.server.requests.append(request)
 
         def forward():
             # The member speaks plain HTTP, and loading the system's certificates is slow.
-            with httpx.HTTPTransport(verify=False) as upstream:
-                response = upstream.handle_request(request)
+            response = upstream.enter_context(httpx.HTTPTransport(verify=False)).handle_request(request)
+            if not (is_feed(request) and response.is_success):
                 response.read()
             return response
 
-        # The client may have gone, and the member may have stopped during an abandoned poll.
-        with contextlib.suppress(OSError, httpx.TransportError):
+        # The client may have gone, and the member may have stopped during an abandoned feed.
+        with contextlib.suppress(OSError, httpx.TransportError), contextlib.ExitStack() as upstream:
             if (response := self.server.rule(request, forward)) is not None:
                 if self.server.keeps_alive:
                     self.protocol_version = "HTTP/1.1"
@@ -154,6 +160,15 @@ class _Forwarder(BaseHTTPRequestHandler):
                     if name != "transfer-encoding":
                         self.send_header(name, value)
                 self.end_headers()
-                self.wfile.write(response.content)
+                if is_feed(request) and response.is_success:
+                    self.forward_feed(response)
+                else:
+                    self.wfile.write(response.content)
 
-    do_GET = do_PUT = do_POST = do_DELETE = handle_request
+    def forward_feed(self, response):
+        for line in response.iter_lines():
+            if (forwarded := self.server.feed_rule(line)) is None:
+                return
+            self.wfile.write(f"{forwarded}\n".encode() if forwarded else b"")
+
+    do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = handle_request

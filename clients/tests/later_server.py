@@ -4,6 +4,7 @@ Usage: `later_server.py PORT MEMBER_PORT [--new-codes]`. With `--new-codes`, eve
 It needs only the standard library, because the Rust client's tests start it too.
 """
 
+import contextlib
 import http.client
 import http.server
 import json
@@ -45,21 +46,38 @@ class Handler(http.server.BaseHTTPRequestHandler):
         headers = {name: value for name, value in self.headers.items() if name.lower() not in HOP_BY_HOP}
         member.request(self.command, self.path, self.rfile.read(int(self.headers.get("content-length", 0))), headers)
         response = member.getresponse()
-        body = response.read()
-        member.close()
-        is_value = self.command == "GET" and response.getheader("kv-kind") and "item" not in response.getheader("content-type", "")
-        if "json" in response.getheader("content-type", "") and not is_value:
-            text = extend(body.decode())
-            if self.server.new_codes:
-                text = re.sub(r'("code":"|"outcome":"|/docs/errors/)', r"\1new-", text)
-            body = text.encode()
         self.send_response_only(response.status)
         for name, value in response.getheaders():
             if name.lower() not in HOP_BY_HOP:
                 self.send_header(name, value)
+
+        content_type = response.getheader("content-type", "")
+        with contextlib.closing(member):
+            if "ndjson" in content_type:
+                self.forward_lines(response)
+                return
+            body = response.read()
+
+        is_value = self.command == "GET" and response.getheader("kv-kind") and "item" not in content_type
+        if "json" in content_type and not is_value:
+            body = self.rewritten(body)
         self.send_header("content-length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
+
+    def forward_lines(self, response):
+        self.send_header("connection", "close")
+        self.end_headers()
+        # A feed ends when its client or the member has gone.
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            for line in response:
+                self.wfile.write(self.rewritten(line))
+
+    def rewritten(self, body):
+        text = extend(body.decode())
+        if self.server.new_codes:
+            text = re.sub(r'("code":"|"outcome":"|/docs/errors/)', r"\1new-", text)
+        return text.encode()
 
     do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = forward
 

@@ -100,8 +100,8 @@ def test_watch_over_tls_delivers_changes_and_ends_with_close(member, admin, conn
 
 
 @pytest.mark.parametrize("ca", [None, "ca.crt"], ids=["system roots", "another CA"])
-def test_certificate_from_an_untrusted_ca_is_rejected(member, ca):
-    client = Client(tls_endpoint(member), member.tokens["team"], ca=ca and member.certs / ca)
+def test_certificate_from_an_untrusted_ca_is_rejected(member, connect, ca):
+    client = connect(tls_endpoint(member), member.tokens["team"], ca=ca and member.certs / ca).repeating(0)
     with client, pytest.raises(Unreachable, match="CERTIFICATE_VERIFY_FAILED") as raised:
         client.put("a", "1")
     assert raised.value.outcome == "not-applied"
@@ -211,8 +211,8 @@ def test_export_resumes_with_a_renewed_token(member, admin, tmp_path):
         admin.put(key, b"\xff" * 750_000)
     first, second = (admin.create_token("export", rules=[Rule.read()]) for _ in range(2))
     replace(tmp_path / "token", first.token)
-    with Client(member.endpoint("team"), token_file=tmp_path / "token") as client:
-        client._connection.runtime._http.headers["accept-encoding"] = "identity"
+    uncompressed = httpx.Client(headers={"accept-encoding": "identity"})
+    with Client(member.endpoint("team"), token_file=tmp_path / "token", http=uncompressed) as client:
         export = client.export_records(prefix="export/")
         seen = [next(export).key]
         replace(tmp_path / "token", second.token)

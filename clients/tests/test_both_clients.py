@@ -81,7 +81,7 @@ READS = {
 def test_only_a_write_without_a_response_has_an_unknown_outcome(other, proxy, proxied):
     def failure(call):
         with pytest.raises(Unreachable) as raised:
-            call(proxied)
+            call(proxied.repeating(0))
         return raised.value.outcome, "may have taken effect" in str(raised.value)
 
     proxy.rule = lambda request, forward: forward() and None

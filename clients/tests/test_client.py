@@ -61,9 +61,9 @@ def test_a_write_without_effect_is_repeated(failure):
     ],
     ids=str,
 )
-def test_a_write_of_unknown_outcome_is_not(failure, error):
+def test_a_write_of_unknown_outcome_that_takes_no_key_is_not(failure, error):
     client, requests = client_of(failure, CREATED)
-    for call in (lambda: client.repeating(10).put("a", "one"), lambda: client.repeating(10).delete("a")):
+    for call in (lambda: client.import_records([Operation.put("a", "one")]), lambda: client.delete_user("ada")):
         requests.clear()
         with pytest.raises(error) as raised:
             call()
@@ -81,13 +81,17 @@ ADDED = httpx.Response(200, json={"key": "a", "status": 201, "revision": 7, "val
 )
 def test_what_has_a_key_is_repeated_whatever_became_of_it(failure):
     client, requests = client_of(failure, ADDED)
-    assert client.repeating(10).add("a", 1).revision == 7
-    client.repeating(10).add("a", 1)
-    client.once('order "17"').add("a", 1)
-    keys = [headers["idempotency-key"] for _, headers, _ in requests]
-    assert keys[0] == keys[1] != keys[2] and keys[3] == r'"order \"17\""'
+    assert client.add("a", 1).revision == 7
     client.add("a", 1)
-    assert "idempotency-key" not in requests[-1][1], "nothing is repeated, so nothing need be remembered"
+    client.once('order "17"').add("a", 1)
+    client.repeating(0).add("a", 1)
+    sent = [(headers.get("idempotency-key"), headers.get("kv-sequence")) for _, headers, _ in requests]
+    slot = sent[0][0]
+    assert slot and sent == [(slot, "1"), (slot, "1"), (slot, "2"), (r'"order \"17\""', None), (None, None)]
+
+
+def test_a_refusal_may_state_an_unknown_outcome():
+    assert Refused({"code": "idempotency-mismatch", "status": 422, "outcome": "unknown"}).outcome == "unknown"
 
 
 @pytest.mark.parametrize(("code", "status"), [("rate-limited", 429), ("invalid-ttl", 400)])
@@ -98,17 +102,19 @@ def test_an_attempt_without_effect_says_nothing_of_an_earlier_one(code, status):
     assert (raised.value.outcome, len(requests)) == ("unknown", 2)
 
 
-@pytest.mark.parametrize("failure", [problem("no-leader", 503), httpx.Response(502), httpx.ReadError("broken")], ids=str)
+@pytest.mark.parametrize(
+    "failure", [problem("no-leader", 503), problem("deadline-exceeded", 504), httpx.Response(502), httpx.ReadError("broken")], ids=str
+)
 def test_a_read_is_repeated_after_anything_that_passes(failure):
     client, requests = client_of(failure, FOUND)
-    assert client.repeating(10).get("a").value == b"one"
+    assert client.get("a").value == b"one"
     assert len(requests) == 2
 
 
-def test_nothing_is_repeated_without_leave():
+def test_retries_can_be_disabled():
     client, requests = client_of(problem("no-leader", 503), FOUND)
     with pytest.raises(Refused, match="no-leader"):
-        client.get("a")
+        client.repeating(0).get("a")
     assert len(requests) == 1
 
 
@@ -164,9 +170,12 @@ def test_a_client_comes_from_a_secret(tmp_path, monkeypatch):
     monkeypatch.setenv("KV_ENDPOINT", ENDPOINT)
     monkeypatch.setenv("KV_TOKEN", "t")
     assert seen(Client.from_env("KV_")) == (ENDPOINT, "t")
-    for endpoint in ("", "kv.example", "http://kv.example", "http://kv.example/api/v1/tenants/", f"{ENDPOINT}?a=1"):
+    for endpoint in ("", "kv.example", "http://kv.example", "http://kv.example/api/v1/tenants/", f"{ENDPOINT}?a=1", f"{ENDPOINT},{ENDPOINT}"):
         with pytest.raises(ValueError, match="is not a URL like"):
             Client(endpoint, "t")
+    for endpoints in ([], [ENDPOINT, f"{ENDPOINT}2"]):
+        with pytest.raises(ValueError, match="of the same tenant"):
+            Client(endpoints, "t")
 
 
 def test_json_is_not_parsed():
@@ -177,15 +186,30 @@ def test_json_is_not_parsed():
     assert [record.value.decode() for record in client.scan().items] == ['{"n": [1.00000000000000000001, "}"], "n": 1e999}', "ü\n"]
 
 
+@pytest.mark.parametrize("text", ['"plain"', r'"\u00fc"', r'"\"value\":1"', '{"value":{"value":1.0}}', r'{"a\"value":1}', "null", "7"])
+def test_text_that_resembles_an_envelope_is_kept(text):
+    sent = {**item('a"value', 1), "meta": {'b"value': "1\n", "value": "2\n"}, "kind": "json", "value": None}
+    body = json.dumps({"items": [sent, sent], "revision": 2}).replace('"value": null', f'"value":{text}')
+    client, _ = client_of(httpx.Response(200, text=body))
+    assert [(record.key, record.value.decode(), record.meta) for record in client.scan().items] == [(sent["key"], text, sent["meta"])] * 2
+
+
 def item(key, revision):
     times = {"created_at": "", "updated_at": "", "ttl_seconds": None, "expires_at": None}
     return {"key": key, "kind": "string", "value": str(revision), "revision": revision, "create_revision": 1, **times}
 
 
-def fed(revision, *changes):
-    """An answer of the feed: changes as (key, revision)."""
-    sent = [{"type": "put", "key": key, "revision": at, "time": "", "item": item(key, at)} for key, at in changes]
-    return httpx.Response(200, json={"changes": sent, "revision": revision})
+def put(key, revision, **more):
+    return {"type": "put", "key": key, "revision": revision, "time": "", "item": item(key, revision), **more}
+
+
+def bookmark(revision, **more):
+    return {"type": "bookmark", "revision": revision, "time": "", **more}
+
+
+def fed(*events):
+    """A stream of the feed that breaks off after these events."""
+    return httpx.Response(200, text="".join(json.dumps(event) + "\n" for event in events))
 
 
 def fed_by(answer):
@@ -202,17 +226,15 @@ def fed_by(answer):
 
 def test_a_feed_goes_on_where_it_broke():
     asked = []
+    expiry = {"type": "expire", "key": "b", "revision": 7, "time": ""}
     answers = [
-        fed(5),
+        fed(bookmark(5)),
         httpx.ReadTimeout("slow"),
-        fed(9, ("a", 6), ("b", 8)),
-        httpx.RemoteProtocolError("gone"),
+        fed(put("a", 6), bookmark(7), expiry),
         problem("too-stale", 503),
         httpx.Response(502, text="a proxy"),
-        fed(12),
-        fed(14, ("a", 13)),
-        problem("revision-compacted", 410, retryable=False),
-        fed(15, ("c", 15)),
+        fed(expiry, put("b", 8), {"type": "end", "problem": problem("revision-compacted", 410, retryable=False).json()}),
+        fed(put("c", 15)),
     ]
 
     def answer(resource, query):
@@ -222,32 +244,27 @@ def test_a_feed_goes_on_where_it_broke():
 
     changes = fed_by(answer).changes(prefix="p")
     assert changes.revision is None
-    assert [(next(changes).revision, changes.revision) for _ in range(3)] == [(6, 6), (8, 9), (13, 14)]
-    assert asked == [None, "5", "5", "9", "9", "9", "9", "12"], "nothing is asked for twice, and nothing is left out"
+    assert [(next(changes).revision, changes.revision) for _ in range(3)] == [(6, 7), (7, 7), (8, 8)]
+    assert asked == [None, "5", "5", "7", "7", "7"], "nothing is asked for twice, and nothing is left out"
     with pytest.raises(Refused, match="revision-compacted"):
         next(changes)
     assert next(changes).key == "c", "who wants to may go on"
 
 
 def test_a_feed_with_records_gives_no_change_twice():
-    """`b` is written again at 11 and at 13 while the records come: its record has the second."""
-    answers = {
-        ("changes", None, None): [fed(10, ("a", 10))],
-        ("keys", None, None): [httpx.Response(200, json={"items": [item("a", 10)], "revision": 10, "cursor": "c"})],
-        ("keys", None, "c"): [httpx.ReadError("broken"), httpx.Response(200, json={"items": [item("b", 13)], "revision": 13})],
-        ("changes", "10", None): [fed(12, ("b", 11), ("a", 12))],
-        ("changes", "12", None): [fed(14, ("b", 13), ("b", 14))],
-    }
+    """The first stream breaks before its records are complete, and `gone` is deleted before the second."""
+    records = [put("b", 9, initial=True), put("a", 10, initial=True), put("b", 11), bookmark(11, whole=True)]
+    answers = [fed(put("gone", 3, initial=True)), fed(*records, put("a", 12), put("a", 12, initial=True)), fed(put("b", 14))]
+    asked = []
 
-    def answer(resource, query):
-        if resource == "keys":
-            assert (query["consistency"], query["min_revision"]) == ("any", "10")
-        return answers[resource, query.get("since"), query.get("cursor")].pop(0)
+    def answer(_, query):
+        asked.append(query)
+        return answers.pop(0)
 
     changes = fed_by(answer).changes(initial=True)
     seen = [(change.key, change.revision, changes.revision) for change in (next(changes) for _ in range(4))]
-    assert seen == [("a", 10, None), ("b", 13, None), ("a", 12, None), ("b", 14, 14)]
-    assert not any(answers.values())
+    assert seen == [("a", 10, None), ("b", 11, 11), ("a", 12, 12), ("b", 14, 14)]
+    assert asked == [{"initial": "true"}, {"initial": "true"}, {"since": "12"}]
     with pytest.raises(ValueError, match="leave `since` out"):
         fed_by(answer).changes(initial=True, since=1)
 
@@ -288,7 +305,7 @@ def test_an_export_goes_on_where_it_broke():
 def test_an_export_that_may_not_repeat_goes_on_when_it_is_asked_to():
     lines = json.dumps(item("a", 5)) + "\n", '{"end":true,"count":0,"revision":9}\n'
     answers = [httpx.Response(200, headers={"kv-revision": "7"}, stream=Broken(lines[0])), httpx.Response(200, text=lines[1])]
-    export = fed_by(lambda *_: answers.pop(0)).export_records()
+    export = fed_by(lambda *_: answers.pop(0)).repeating(0).export_records()
     assert next(export).key == "a"
     with pytest.raises(Unreachable, match="broken"):
         next(export)

@@ -80,7 +80,7 @@ def test_a_copy_that_failed_continues_without_a_gap(there):
         return exported(keys, {"end": True, "count": len(keys)})
 
     responses = [httpx.Response(200, headers={"kv-revision": "7"}, stream=Broken(lines("ab")))]
-    export = fed_by(respond).export_records()
+    export = fed_by(respond).repeating(0).export_records()
     with pytest.raises(Unreachable):
         there.import_records(export)
     there.import_records(export)

@@ -68,7 +68,7 @@ def test_child_has_its_own_connection(other, proxy, proxied):
     assert before == after != child
 
 
-def test_child_continues_a_watch_and_leaves_the_poll_of_its_parent(other, proxy, proxied):
+def test_child_continues_a_watch_and_leaves_the_stream_of_its_parent(other, proxy, proxied):
     def follow_and_close(client, watch):
         client.put("b", "2")
         value = next(watch).value
@@ -78,13 +78,31 @@ def test_child_continues_a_watch_and_leaves_the_poll_of_its_parent(other, proxy,
     waiting, idle = proxied.watch("a"), proxied.watch("b")
     assert next(waiting).value is next(idle).value is None
     state = in_thread(lambda: next(waiting))
-    wait_for("the poll", proxy.polls)
+    wait_for("the stream", proxy.feeds)
     assert in_child(follow_and_close, proxied, idle) == b"2"
 
     other.put("a", "1")
     assert (state.result(TIMEOUT).value, next(idle).value) == (b"1", b"2")
-    # Only the retry of a failed poll has a `timeout`.
-    assert not [poll for poll in proxy.polls() if "timeout" in poll.url.params]
+    assert [feed.url.params["key"] for feed in proxy.feeds()] == ["a", "b", "b"]
+
+
+def test_child_follows_a_mirror_itself(other, proxy, proxied):
+    def follow_and_close(client, mirror):
+        client.put("a", "1")
+        keys = list(next(mirror))
+        client.close()
+        return keys
+
+    with proxied.mirror() as mirror:
+        assert not next(mirror)
+        assert in_child(follow_and_close, proxied, mirror) == ["a"]
+        other.put("b", "2")
+        wait_for("the parent's state", lambda: list(mirror.state) == ["a", "b"])
+    assert len(proxy.feeds()) == 2
+
+
+def test_child_has_its_own_idempotency_keys(other, proxied):
+    assert [proxied.add("n", 1).value, in_child(lambda client: client.add("n", 1).value, proxied), proxied.add("n", 1).value] == [1, 2, 3]
 
 
 def test_child_requests_the_rest_of_an_export_itself(other, proxy, proxied):
@@ -135,7 +153,7 @@ def test_child_needs_no_mutex_that_another_thread_held_at_the_fork(other, logged
     def use(client, lock):
         lock.release()
         with client, client.lock("child") as own:
-            return own.held and lock.lost.is_set()
+            return own.held and not client.lock("child").try_acquire() and lock.lost.is_set()
 
     def hold(mutexes):
         with contextlib.ExitStack() as held:
@@ -147,8 +165,7 @@ def test_child_needs_no_mutex_that_another_thread_held_at_the_fork(other, logged
     holding, finished = threading.Event(), threading.Event()
     with other.lock("parent", ttl=LONG) as lock:
         connection = logged_in._connection
-        http = connection.runtime._http
-        mutexes = [connection.auth._claiming, lock.lost._cond, http.cookies.jar._cookies_lock, http._transport._pool._optional_thread_lock]
+        mutexes = [connection.auth._claiming, lock.lost._cond, connection.waiters._mutex.get()]
         in_thread(lambda: hold(mutexes))
         try:
             assert holding.wait(TIMEOUT) and in_child(use, logged_in, lock)
@@ -181,7 +198,7 @@ def test_every_error_survives_pickling():
         kvfleet.Error("why"),
         Refused({"code": "no-leader", "status": 503, "detail": "why", "outcome": "unknown"}),
         Unexpected(502, "a proxy"),
-        Unreachable(httpx.ReadTimeout("slow")),
+        Unreachable("slow"),
         LockLost("why"),
         Closed("why"),
     ]

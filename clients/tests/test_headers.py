@@ -1,10 +1,12 @@
 """The Python client with responses whose headers a proxy has changed."""
 
+import json
+
 import httpx
 import pytest
 
-from kvfleet import Unexpected
-from test_client import client_of, fed
+from kvfleet import Unexpected, Unreachable
+from test_client import client_of, put
 
 
 @pytest.mark.parametrize("tag", ['"6"', 'W/"6"', '"6-gzip"', 'W/"6-zstd"'])
@@ -35,9 +37,9 @@ def test_a_body_that_cannot_be_decompressed_is_retried():
     assert client.repeating(10).get("a").revision == 6
 
 
-def test_a_truncated_poll_is_not_taken_for_complete():
-    whole = fed(123, ("a", 122)).text
-    for length in range(len(whole)):
+def test_a_truncated_event_is_not_taken_for_complete():
+    whole = json.dumps(put("a", 122))
+    for length in (0, len(whole) // 2, len(whole)):
         client, _ = client_of(httpx.Response(200, text=whole[:length]))
-        with pytest.raises(Unexpected):
-            next(client.changes(since=1))
+        with pytest.raises(Unreachable):
+            next(client.changes(since=1, give_up_after=0.05))

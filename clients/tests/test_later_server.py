@@ -36,7 +36,7 @@ def test_scenario_with_unknown_fields(member, scenario):
 
 def test_an_unknown_code_keeps_its_status_text_and_retry_after(member):
     with later(member, new_codes=True) as proxy:
-        with kvfleet.Client(proxy.endpoint("slow"), proxy.tokens["slow"]) as client, pytest.raises(kvfleet.Refused) as caught:
+        with kvfleet.Client(proxy.endpoint("slow"), proxy.tokens["slow"]).repeating(0) as client, pytest.raises(kvfleet.Refused) as caught:
             for _ in range(100):
                 client.usage()
         error = caught.value

@@ -9,8 +9,8 @@ import httpx
 import pytest
 from harness.programs import TIMEOUT, wait_for
 
-from both_clients import in_thread
-from kvfleet import AsyncClient, Client, Closed, LockLost, Unreachable
+from both_clients import in_thread, is_feed
+from kvfleet import AsyncClient, Client, Closed, LockLost, Refused, Unreachable
 from kvfleet import lock as protocol
 
 #: A TTL that outlasts every test, so that only a release or a removal frees the lock.
@@ -18,7 +18,7 @@ LONG = 3_600
 
 
 def writes(proxy):
-    return [request for request in proxy.requests if request.method == "PUT"]
+    return [request for request in proxy.requests if request.method in ("PUT", "PATCH")]
 
 
 def await_loss(lock):
@@ -41,7 +41,7 @@ def test_second_contender_waits_without_polling_and_gets_a_higher_number(member,
         assert not second.try_acquire() and not second.held
 
         waiting = in_thread(second.acquire)
-        wait_for("the poll", proxy.polls)
+        wait_for("the stream", proxy.feeds)
         requests = len(proxy.requests)
         time.sleep(0.3)
         assert (len(proxy.requests), waiting.done(), first.held) == (requests, False, True)
@@ -73,7 +73,7 @@ def test_contenders_exclude_each_other(member, other, connect):
 
 
 def test_waiter_tries_again_after_the_ttl_if_no_event_comes(other, proxy, proxied):
-    proxy.rule = lambda request, forward: proxy.hang() if "since" in request.url.params else forward()
+    proxy.rule = lambda request, forward: proxy.hang() if is_feed(request) else forward()
     other.put("leader", "of another format", ttl=1)
     assert proxied.lock("leader", ttl=LONG).acquire(timeout=TIMEOUT)
 
@@ -82,7 +82,7 @@ def test_acquisition_ends_with_its_timeout_or_a_release(other, proxy, proxied):
     other.put("leader", "without a TTL")
     lock = proxied.lock("leader", ttl=LONG)
     waiting = in_thread(lock.acquire)
-    wait_for("the poll", proxy.polls)
+    wait_for("the stream", proxy.feeds)
     lock.release()
     with pytest.raises(Closed):
         waiting.result(TIMEOUT)
@@ -91,40 +91,32 @@ def test_acquisition_ends_with_its_timeout_or_a_release(other, proxy, proxied):
     assert other.get("leader").value == b"without a TTL"
 
 
-@pytest.mark.parametrize("notices", ["feed", "renewal"])
 @pytest.mark.parametrize("successor", [None, b'{"holder":"next","id":"1"}'], ids=["deleted", "replaced"])
-def test_holder_learns_of_a_lost_record_and_leaves_its_successor(other, proxy, proxied, request, notices, successor):
-    if notices == "renewal":
-        request.getfixturevalue("renews_often")
-        proxy.rule = lambda request, forward: proxy.hang() if "since" in request.url.params else forward()
-
+def test_holder_learns_of_a_lost_record_and_leaves_its_successor(other, proxy, proxied, renews_often, successor):
     with pytest.raises(LockLost, match="another holder"), proxied.lock("leader", ttl=LONG) as lock:
-        wait_for("the poll", proxy.polls)
         if successor:
             other.put("leader", successor)
         else:
             other.delete("leader")
         await_loss(lock)
-    assert not lock.held
+    assert not lock.held and not proxy.feeds()
     assert getattr(other.get("leader"), "value", None) == successor
 
 
-def test_block_raises_for_a_loss_that_only_the_release_notices(other, proxy, proxied):
-    proxy.rule = lambda request, forward: proxy.hang() if "since" in request.url.params else forward()
+def test_block_raises_for_a_loss_that_only_the_release_notices(other, proxied):
     with pytest.raises(LockLost, match="another holder"), proxied.lock("leader", ttl=LONG) as lock:
-        wait_for("the poll", proxy.polls)
         other.delete("leader")
         with other.lock("leader", ttl=LONG):
             assert lock.held
 
 
-def test_block_that_has_seen_the_loss_ends_normally(other, proxied):
+def test_block_that_has_seen_the_loss_ends_normally(other, proxied, renews_often):
     with proxied.lock("leader", ttl=LONG) as lock:
         other.delete("leader")
         wait_for("the loss", lambda: not lock.held)
 
 
-def test_loss_does_not_hide_the_exception_of_the_block(other, proxied):
+def test_loss_does_not_hide_the_exception_of_the_block(other, proxied, renews_often):
     with pytest.raises(KeyError, match="lost the lock 'leader'"), proxied.lock("leader", ttl=LONG) as lock:
         other.delete("leader")
         await_loss(lock)
@@ -143,9 +135,9 @@ def test_release_in_the_block_is_no_loss_even_if_its_response_is_lost(other, pro
     assert other.get("leader") is None
 
 
-def test_lost_responses_neither_lose_the_lock_nor_change_its_number(other, proxy, proxied, renews_often):
+def test_lost_responses_neither_lose_the_lock_nor_change_its_number(other, proxy, proxied, renews_often, caplog):
     def lose_some(request, forward):
-        is_lost = request.method == "PUT" and len(writes(proxy)) in (1, 4)
+        is_lost = request.method in ("PUT", "PATCH") and len(writes(proxy)) in (1, 4)
         response = forward()
         return None if is_lost else response
 
@@ -155,6 +147,48 @@ def test_lost_responses_neither_lose_the_lock_nor_change_its_number(other, proxy
         (record,) = other.get_many(["leader"]).items
         assert lock.held and lock.fencing_number == record.create_revision < record.revision
     assert other.get("leader") is None
+    assert "renewing the lock 'leader' failed" in caplog.text
+
+
+def test_callers_of_one_client_wait_in_a_queue(other, proxy, proxied):
+    def hold():
+        with proxied.lock("leader", ttl=LONG):
+            pass
+
+    with other.lock("leader", ttl=LONG):
+        callers = [in_thread(hold) for _ in range(20)]
+        wait_for("the first attempts", lambda: len(writes(proxy)) == len(callers) and proxy.feeds())
+        assert len(proxy.feeds()) == 1
+    for caller in callers:
+        caller.result(TIMEOUT)
+    assert len(proxy.requests) <= 7 * len(callers)
+
+
+def test_acquisition_outlasts_a_full_tenant(member, connect, caplog):
+    client = connect(member.endpoint("small"), member.tokens["small"])
+    with pytest.raises(Refused, match="key-count-exceeded"):
+        for number in range(100):
+            client.put(str(number), "")
+
+    lock = client.lock("leader")
+    waiting = in_thread(lock.acquire)
+    wait_for("the warning", lambda: "key-count-exceeded" in caplog.text)
+    client.delete_range("", all=True)
+    assert waiting.result(TIMEOUT)
+    lock.release()
+
+
+def test_renewal_does_not_queue_behind_other_calls(member, other, proxy, renews_often):
+    async def main():
+        async with AsyncClient(proxy.endpoint("acme"), member.tokens["acme"]) as client, client.lock("leader", ttl=LONG):
+            proxy.rule = lambda request, forward: proxy.hang() if request.method == "GET" else forward()
+            load = asyncio.gather(*(client.with_timeout(60).repeating(0).get("a") for _ in range(1_000)))
+            await asyncio.to_thread(wait_for, "a full pool", lambda: sum(request.method == "GET" for request in proxy.requests) == 100)
+            before = len(writes(proxy))
+            await asyncio.to_thread(wait_for, "renewals", lambda: len(writes(proxy)) > before + 2, 20)
+            load.cancel()
+
+    asyncio.run(main())
 
 
 def test_holder_is_told_while_the_server_hangs_and_never_holds_again(other, proxy, proxied, monkeypatch):

@@ -8,6 +8,7 @@ import pytest
 from harness.programs import TIMEOUT
 
 from kvfleet import Client, Operation, Refused, Unexpected, Unreachable, session
+from test_client import fed, put
 
 ENDPOINT = "http://kv.example/api/v1/tenants/acme"
 DELETED = httpx.Response(204, headers={"kv-existed": "true"})
@@ -71,7 +72,7 @@ def test_lost_refresh_is_repeated_without_another_request():
     server = Scripted(pair(1, expires_in=0), httpx.ReadError("reset"), pair(2))
     with server.login() as client:
         with pytest.raises(Unreachable) as raised:
-            client.delete("a")
+            client.repeating(0).delete("a")
         assert raised.value.outcome == "not-applied"
         assert server.exhausted.wait(TIMEOUT)
     assert server.tokens == ["", "refresh-1", "refresh-1"]
@@ -83,9 +84,9 @@ def test_wrong_current_password_is_sent_once():
 
 
 def test_idle_feed_outlives_several_tokens_and_ends_with_its_session():
-    changes = httpx.Response(200, json={"changes": [{"type": "delete", "key": "a", "revision": 8, "time": ""}], "revision": 8})
-    renewals = [pair(1), unauthorized(), pair(2), unauthorized(), unauthorized(), pair(3)]
-    with Scripted(*renewals, changes, unauthorized(), unauthorized("token-invalid")).login() as client:
+    expired = fed({"type": "end", "problem": unauthorized().json()})
+    renewals = [pair(1), expired, unauthorized(), pair(2), expired, unauthorized(), pair(3)]
+    with Scripted(*renewals, fed(put("a", 8)), unauthorized(), unauthorized("token-invalid")).login() as client:
         feed = client.changes(since=7)
         assert next(feed).revision == 8
         with pytest.raises(Refused, match="token-invalid"):
@@ -106,7 +107,7 @@ def test_errors_omit_secrets():
 
 CALLS = {
     "put": lambda client: client.put("rotated", "1"),
-    "repeating": lambda client: client.repeating(10).add("rotated-counter", 1),
+    "one attempt": lambda client: client.repeating(0).add("rotated-counter", 1),
     "changes": lambda client: next(client.changes(initial=True)),
     "export": lambda client: list(client.export_records()),
     "import": lambda client: client.import_records([Operation.put("rotated", "2")]),

@@ -9,7 +9,7 @@ import pytest
 from harness.group import Group
 from harness.programs import TIMEOUT, wait_for
 
-from both_clients import in_thread
+from both_clients import in_thread, is_feed
 from kvfleet import AsyncClient, Client, Refused, Unreachable, retries
 
 STREAMS = {
@@ -38,16 +38,42 @@ def test_watch_delivers_every_state_of_only_its_key(member, other, proxy, proxie
     assert [seen(watch) for _ in written] == list(zip([b"80", large, large, b"81"], [one.revision for one in written]))
     assert seen(watch)[0] is None
     assert seen(watch) == (b'["' + b"x" * 2_000 + b'"]', listed.revision)
-    assert proxy.polls()[-1].url.params["key"] == "port"
+    assert proxy.feeds()[-1].url.params["key"] == "port"
 
 
 def test_watch_resumes_after_broken_connections(other, proxy, proxied):
-    proxy.rule = lambda request, forward: None if len(proxy.requests) % 2 else forward()
+    proxy.rule = lambda request, forward: None if len(proxy.requests) % 3 == 1 else forward()
+    proxy.feed_rule = lambda line: line if "bookmark" in line else None
     watch = proxied.watch("port")
     next(watch)
     for value in (b"1", b"2", b"3"):
         revision = other.put("port", value).revision
         assert seen(watch) == (value, revision)
+
+
+def test_watch_reads_again_after_a_reconnection(other, proxy, proxied):
+    other.put("port", "lost")
+    watch = proxied.watch("port")
+    next(watch)
+    # The feed has no event for the new value, as after a start from an older volume.
+    proxy.feed_rule = lambda line: line if "bookmark" in line and len(proxy.feeds()) > 1 else "" if "put" in line else None
+    revision = other.put("port", "current").revision
+    assert seen(watch) == (b"current", revision)
+
+
+def test_put_without_a_value_differs_from_an_empty_one(other, proxied):
+    since = other.push("long", ["x" * 2_000]).revision - 1
+    other.put("empty", "")
+    feed = proxied.changes(since=since)
+    assert [(change.value_omitted, change.item.value) for change in (next(feed), next(feed))] == [(True, None), (False, b"")]
+
+
+def test_dropped_feed_frees_its_place_at_the_member(other, member, connect):
+    since = other.put("port", "80").revision - 1
+    client = connect(member.endpoint("acme"), member.tokens["acme"])
+    # A member allows a tenant 100 feeds.
+    for _ in range(120):
+        assert next(client.changes(since=since, give_up_after=10)).key == "port"
 
 
 def test_watch_reads_again_after_410_and_yields_only_a_different_state(other, proxy, proxied):
@@ -64,7 +90,7 @@ def test_watch_reads_again_after_410_and_yields_only_a_different_state(other, pr
     assert seen(changed) == (b"new", oldest)
 
     waiting = in_thread(lambda: seen(same))
-    wait_for("the poll after the read", lambda: int(proxy.polls()[-1].url.params["since"]) >= oldest)
+    wait_for("the stream after the read", lambda: int(proxy.feeds()[-1].url.params["since"]) >= oldest)
     revision = other.put("same", "new").revision
     assert waiting.result(TIMEOUT) == (b"new", revision)
 
@@ -104,8 +130,8 @@ def test_close_ends_a_blocked_read_and_its_connection(connect, stream, closed):
             print(f"the {stream} ended after {time.monotonic() - start:.3f} s")
 
             if stream == "feed":
-                # Shorter than the poll's own timeout, which would also close the connection.
-                connection.settimeout(30)
+                # Shorter than the stream's own timeout, which would also close the connection.
+                connection.settimeout(4)
                 while connection.recv(4096):
                     pass
 
@@ -113,7 +139,7 @@ def test_close_ends_a_blocked_read_and_its_connection(connect, stream, closed):
 def test_close_ends_a_watch_on_the_callers_http_client(member, other, proxy):
     with Client(proxy.endpoint("acme"), member.tokens["acme"], http=httpx.Client()) as client, client.watch("port") as watch:
         reading = in_thread(lambda: [state.value for state in watch])
-        wait_for("the poll", proxy.polls)
+        wait_for("the stream", proxy.feeds)
     assert reading.result(TIMEOUT) == [None]
 
 
@@ -123,7 +149,7 @@ def test_cancelled_watch_continues_without_a_gap(member, other, proxy):
             watch = client.watch("port")
             await anext(watch)
             waiting = asyncio.ensure_future(anext(watch))
-            await asyncio.to_thread(wait_for, "the poll", proxy.polls)
+            await asyncio.to_thread(wait_for, "the stream", proxy.feeds)
             waiting.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await waiting
@@ -139,13 +165,13 @@ def test_cancelled_watch_continues_without_a_gap(member, other, proxy):
 def test_waiting_feeds_leave_connections_for_other_calls(member, other, proxy):
     async def main():
         async with AsyncClient(proxy.endpoint("acme"), member.tokens["acme"]) as client:
-            # One more than the default pool of httpx.
+            # One more than the pool has connections.
             feeds = [asyncio.ensure_future(anext(client.changes(since=1), None)) for _ in range(101)]
-            await asyncio.to_thread(wait_for, "the polls", lambda: len(proxy.polls()) >= len(feeds), 30)
+            await asyncio.to_thread(wait_for, "the streams", lambda: len(proxy.feeds()) >= len(feeds), 30)
             assert await client.get("port") is None
         assert await asyncio.gather(*feeds) == [None] * len(feeds)
 
-    proxy.rule = lambda request, forward: proxy.hang() if "since" in request.url.params else forward()
+    proxy.rule = lambda request, forward: proxy.hang() if is_feed(request) else forward()
     asyncio.run(main())
 
 

@@ -82,7 +82,7 @@ def test_python_client_resumes_at_the_first_part(site):
     words = elements(MAX_JOINED + 1)
     assert post(site, in_parts("jobs", "list", words)).is_success
     with Relay(site.members[0], 5_000) as relay, Client(relay.endpoint, site.token()) as client, ThreadPoolExecutor() as pool:
-        records = pool.submit(list, client.repeating(TIMEOUT).export_records())
+        records = pool.submit(list, client.export_records())
         relay.wait_until_stalled()
         relay.cut()
         assert [record.value for record in records.result()] == [compact(words)]

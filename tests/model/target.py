@@ -47,4 +47,4 @@ class Target:
             self.redis_clients.popitem()[1].close()
 
     def python(self):
-        return Client(self.group.endpoint(self.name, self.member()), self.group.token(self.name))
+        return Client(self.group.endpoint(self.name, self.member()), self.group.token(self.name)).with_timeout(60).repeating(0)

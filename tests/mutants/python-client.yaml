@@ -53,3 +53,27 @@ find: 'if is_read or request.method == "GET":'
 replace: 'if is_read or is_repeatable or request.method == "GET":'
 prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_both_clients.py, -x, -k, only_a_write_without_a_response]
+---
+name: python-writes-share-a-sequence
+proves: the member does not take a new write of the Python client for a retry
+file: clients/python/src/kvfleet/slots.py
+find: "        slot.sequence += 1"
+replace: "        slot.sequence = 1"
+prepare: [[make, build]]
+check: [dev/pytest, clients/tests/test_fork.py, -x, -k, own_idempotency_keys and blocking]
+---
+name: python-mirror-keeps-half-a-write
+proves: the Python mirror discards the changes of a stream that broke before its bookmark
+file: clients/python/src/kvfleet/mirror.py
+find: "self._received._recent | self._pending)\n        self._pending = {}"
+replace: "self._received._recent | self._pending)\n            self._pending = {}"
+prepare: [[make, build]]
+check: [dev/pytest, clients/tests/test_mirror.py, -x, -k, half_a_write]
+---
+name: python-aiohttp-repeats-a-write
+proves: the asynchronous Python client sends a write only once if retries are disabled
+file: clients/python/src/kvfleet/pools/asynchronous.py
+find: "middlewares=[_send_once]"
+replace: "middlewares=[]"
+prepare: [[make, build]]
+check: [dev/pytest, clients/tests/test_faults.py, -x, -k, never_repeats and asyncio]

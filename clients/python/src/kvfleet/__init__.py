@@ -2,7 +2,7 @@
 
 In: the ``endpoint`` and ``token`` of a credentials Secret. Out: typed answers, and an `Error` when there is none.
 
-Any member takes every call and finds the leader itself, so a client knows one address.
+Any member takes every call and finds the leader itself, so a client needs only one address.
 """
 
 from .account_types import AuditEntry, Caller, CreatedToken, Listing, Rule, TokenInfo, UserInfo
@@ -10,6 +10,7 @@ from .async_client import AsyncClient, AsyncLock
 from .changes import AsyncChanges, Changes
 from .client import Client, Lock
 from .errors import Closed, Error, LockLost, Refused, Unexpected, Unreachable
+from .mirror import AsyncMirror, Mirror, MirrorState
 from .operations import Check, Operation
 from .transfer import AsyncExport, Export
 from .types import (
@@ -36,11 +37,14 @@ from .types import (
 )
 from .watch import AsyncWatch, Watch
 
+__version__ = "0.8.0"
+
 __all__ = [
     "AsyncChanges",
     "AsyncClient",
     "AsyncExport",
     "AsyncLock",
+    "AsyncMirror",
     "AsyncWatch",
     "AuditEntry",
     "BatchAnswer",
@@ -64,6 +68,8 @@ __all__ = [
     "Listing",
     "Lock",
     "LockLost",
+    "Mirror",
+    "MirrorState",
     "Operation",
     "Page",
     "Patched",

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-import httpx
-
 from .errors import Unexpected
+from .pools import Response
 
 
 @dataclass(frozen=True)
@@ -120,9 +120,9 @@ def from_json[T](kind: type[T], body: dict[str, Any]) -> T:
     return kind(**known)
 
 
-def parse[T](response: httpx.Response, reader: Callable[[Any], T]) -> T:
+def parse[T](response: Response, reader: Callable[[Any], T]) -> T:
     """Passes a JSON body to `reader`. The error omits the body, which may hold a token."""
     try:
-        return reader(response.json())
+        return reader(json.loads(response.content))
     except (ValueError, LookupError, TypeError):
-        raise Unexpected(response.status_code, "the body is not the JSON that this call returns") from None
+        raise Unexpected(response.status, "the body is not the JSON that this call returns") from None

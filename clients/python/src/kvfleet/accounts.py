@@ -8,12 +8,11 @@ from collections.abc import Iterable
 from typing import Any
 from urllib.parse import quote
 
-import httpx
-
 from .account_types import AuditEntry, Caller, CreatedToken, Listing, Rule, TokenInfo, UserInfo, from_json, parse
-from .connection import Calls, Connection, read_body
+from .connection import Calls, Connection, compact_json, read_body
 from .errors import Refused
 from .operations import Duration, milliseconds
+from .pools import Response
 from .session import Session
 from .types import Gauge, Kept, Usage, Whoami
 
@@ -23,7 +22,7 @@ class AccountCalls(Calls):
 
     async def caller(self) -> Caller:
         """Returns the subject and the permissions of the token, in addition to the fields of `whoami`."""
-        return _typed(Caller, await self._call_naming_tenant("GET", f"{self._connection.server}/api/v1/whoami"))
+        return _typed(Caller, await self._call_naming_tenant("GET", "/api/v1/whoami"))
 
     async def usage(self) -> Usage:
         """What the tenant uses, and its limits."""
@@ -50,7 +49,7 @@ class AccountCalls(Calls):
         Refused: ``invalid-body``, ``too-many-credentials``.
         """
         body = {"name": name, **_permissions(rules, admin), **({} if ttl is None else {"ttl": milliseconds(ttl)})}
-        return _typed(CreatedToken, await self._call("POST", f"{self._connection.endpoint}/tokens", body))
+        return _typed(CreatedToken, await self._call("POST", "tokens", body))
 
     async def list_tokens(self, *, cursor: str | None = None, limit: int | None = None) -> Listing[TokenInfo]:
         """Returns a page of the tenant's tokens, without their secrets. `limit` is 1 to 1,000, by default 100. Requires an admin."""
@@ -63,7 +62,7 @@ class AccountCalls(Calls):
 
     async def revoke_all_tokens(self, *, ack: str = "quorum") -> None:
         """Revokes every token that `list_tokens` returns. Otherwise like `revoke_token`."""
-        await self._call("DELETE", f"{self._connection.endpoint}/tokens", all="true", ack=ack)
+        await self._call("DELETE", "tokens", all="true", ack=ack)
 
     async def register_user(self, username: str, password: str, *, rules: Iterable[Rule] | None = None, admin: bool = False) -> UserInfo:
         """Creates a user in the tenant of the client's token. The password has 12 to 256 characters. Requires an admin.
@@ -71,7 +70,7 @@ class AccountCalls(Calls):
         Refused: ``user-exists``, ``invalid-body``, ``too-many-credentials``.
         """
         body = {"username": username, "password": password, **_permissions(rules, admin)}
-        return _typed(UserInfo, await self._call_naming_tenant("POST", f"{self._connection.server}/api/v1/auth/register", body))
+        return _typed(UserInfo, await self._call_naming_tenant("POST", "/api/v1/auth/register", body))
 
     async def list_users(self, *, cursor: str | None = None, limit: int | None = None) -> Listing[UserInfo]:
         """Returns a page of the tenant's users. Otherwise like `list_tokens`."""
@@ -113,7 +112,7 @@ class AccountCalls(Calls):
     async def logout(self) -> None:
         """Ends the session of this client and its copies. Succeeds if a session from `login` has already ended."""
         try:
-            await self._call("POST", f"{self._connection.server}/api/v1/auth/logout", is_repeatable=True)
+            await self._call("POST", "/api/v1/auth/logout", is_repeatable=True)
         except Refused as error:
             if error.status != 401 or not isinstance(self._connection.auth, Session):
                 raise
@@ -121,39 +120,40 @@ class AccountCalls(Calls):
     async def _login(self, username: str, password: str) -> Connection:
         anonymous = dataclasses.replace(self._connection, fixed_token="", auth=None)
         body = {"tenant": anonymous.tenant, "username": username, "password": password}
-        response = await AccountCalls(anonymous)._call("POST", f"{anonymous.server}/api/v1/auth/login", body)
-        return dataclasses.replace(anonymous, auth=Session(anonymous.runtime, f"{anonymous.server}/api/v1/auth/refresh", response))
+        response = await AccountCalls(anonymous)._call("POST", "/api/v1/auth/login", body)
+        return dataclasses.replace(anonymous, auth=Session(anonymous.runtime.reserved(), response))
 
     def _named(self, resource: str, name: str) -> str:
-        return f"{self._connection.endpoint}/{resource}/{quote(name, safe='')}"
+        return f"{resource}/{quote(name, safe='')}"
 
     async def _listing[T](self, kind: type[T], resource: str, cursor: str | None, limit: int | None) -> Listing[T]:
-        response = await self._call("GET", f"{self._connection.endpoint}/{resource}", **_given(cursor=cursor, limit=limit))
+        response = await self._call("GET", resource, **_given(cursor=cursor, limit=limit))
         return parse(response, lambda body: Listing([from_json(kind, item) for item in body["items"]], body.get("cursor")))
 
-    async def _call(self, method: str, url: str, body: Any = None, *, is_repeatable: bool = False, **query: Any) -> httpx.Response:
+    async def _call(self, method: str, resource: str, body: Any = None, *, is_repeatable: bool = False, **query: Any) -> Response:
         """Sends a request without an ``Idempotency-Key``, which these endpoints reject."""
-        headers = {"authorization": f"Bearer {self._connection.token}".encode()} if self._connection.token else {}
-        request = self._connection.runtime.build_request(method, url, params=query or None, headers=headers, json=body)
+        headers = None if body is None else {"content-type": "application/json"}
+        content = None if body is None else compact_json(body)
+        request = self._connection.request(method, resource, query=query, headers=headers, content=content)
         return await self._connection.send_request(request, is_repeatable=is_repeatable)
 
-    async def _call_naming_tenant(self, method: str, url: str, body: Any = None) -> httpx.Response:
+    async def _call_naming_tenant(self, method: str, resource: str, body: Any = None) -> Response:
         """Sends a request whose path names no tenant. ServiceAccount and OIDC tokens name none either, so they need `tenant`."""
         try:
-            return await self._call(method, url, body)
+            return await self._call(method, resource, body)
         except Refused as error:
             # The parameter is sent only on demand, so that `whoami` also describes a token of another tenant than the endpoint's.
             needs_tenant = error.code == "tenant-forbidden" or (error.code, error.pointer) == ("token-invalid", "tenant")
             if not needs_tenant or self._connection.tenant == "@me":
                 raise
-        return await self._call(method, url, body, tenant=self._connection.tenant)
+        return await self._call(method, resource, body, tenant=self._connection.tenant)
 
 
 def _gauge(sent: dict[str, Any]) -> Gauge:
     return Gauge(used=sent["used"], provisioned=sent["provisioned"])
 
 
-def _typed[T](kind: type[T], response: httpx.Response) -> T:
+def _typed[T](kind: type[T], response: Response) -> T:
     return parse(response, lambda body: from_json(kind, body))
 
 

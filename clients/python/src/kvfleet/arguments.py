@@ -45,4 +45,6 @@ def body(value: Any, content_type: str | None) -> tuple[Any, str | None]:
         return bytes(value), content_type
     if isinstance(value, (dict, list, int, float)):
         return json.dumps(value, ensure_ascii=False, separators=(",", ":"), allow_nan=False), content_type or "application/json"
+    if not isinstance(value, (str, bytes)):
+        raise TypeError(f"the value is a str, bytes, dict, list or number, not {type(value).__name__}")
     return value, content_type

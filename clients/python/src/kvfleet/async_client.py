@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import functools
+import ssl
 import threading
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterable, AsyncIterator, Iterable
 from datetime import timedelta
-from typing import Any, Self, Unpack
-
-import httpx
+from typing import TYPE_CHECKING, Self, Unpack
 
 from .accounts import AccountCalls
 from .asyncio_runtime import AsyncioRuntime
@@ -19,21 +17,30 @@ from .bulk import BulkCalls, ScanOptions
 from .changes import AsyncChanges
 from .importing import import_all
 from .lock import DEFAULT_TTL, LockState
+from .mirror import AsyncMirror
 from .operations import Duration, Operation
 from .parameters import read_query
+from .pools import Pool
 from .records import RecordCalls
 from .retries import GIVE_UP_AFTER
-from .runtime import Runtime
 from .transfer import AsyncExport
 from .types import Imported, Page, Record
 from .watch import AsyncWatch
 
+# A program that only uses `Client` does not pay for the import of aiohttp.
+lazy from .pools.asynchronous import AsyncioPool
 
-class AsyncClient(BaseClient[httpx.AsyncClient], RecordCalls, BulkCalls, AccountCalls):
+if TYPE_CHECKING:
+    import httpx  # noqa: F401 (the base class names it in a string)
+
+
+class AsyncClient(BaseClient["httpx.AsyncClient"], RecordCalls, BulkCalls, AccountCalls):
     """A client for one tenant, with the methods, arguments and errors of `Client`. The tasks of one event loop may share it.
 
     Close it, or use it in an ``async with``. A write that is cancelled may still take effect.
     """
+
+    _runtime_type = AsyncioRuntime
 
     async def pages(self, **options: Unpack[ScanOptions]) -> AsyncIterator[Page]:
         """Like `Client.pages`, for ``async for``."""
@@ -59,6 +66,10 @@ class AsyncClient(BaseClient[httpx.AsyncClient], RecordCalls, BulkCalls, Account
     def watch(self, key: str, *, give_up_after: float | None = GIVE_UP_AFTER) -> AsyncWatch:
         """Like `Client.watch`, for ``async for``."""
         return AsyncWatch(self._connection, key, give_up_after)
+
+    def mirror(self, prefix: str = "", *, give_up_after: float | None = GIVE_UP_AFTER) -> AsyncMirror:
+        """Like `Client.mirror`, for ``async with`` and ``async for``."""
+        return AsyncMirror(self._connection, prefix, give_up_after)
 
     def lock(
         self, key: str, *, holder: str | None = None, ttl: float | timedelta = DEFAULT_TTL, give_up_after: float | None = GIVE_UP_AFTER
@@ -90,7 +101,7 @@ class AsyncClient(BaseClient[httpx.AsyncClient], RecordCalls, BulkCalls, Account
         return self._with(await self._login(username, password))
 
     async def close(self) -> None:
-        """Closes the connections of this client and its copies, and ends their feeds, watches and locks."""
+        """Closes the connections of this client and its copies, and ends their feeds, watches, mirrors and locks."""
         await self._connection.runtime.close()
 
     async def __aenter__(self) -> Self:
@@ -100,19 +111,8 @@ class AsyncClient(BaseClient[httpx.AsyncClient], RecordCalls, BulkCalls, Account
         await self.close()
 
     @staticmethod
-    def _new_http(options: dict[str, Any]) -> httpx.AsyncClient:
-        return httpx.AsyncClient(**options)
-
-    @staticmethod
-    def _new_runtime(http: httpx.AsyncClient, options: dict[str, Any] | None) -> Runtime:
-        return AsyncioRuntime(http, None if options is None else functools.partial(httpx.AsyncClient, **options))
-
-    @staticmethod
-    def _request_hook(hook: Callable[[httpx.Request], None]) -> Callable[[httpx.Request], object]:
-        async def call(request: httpx.Request) -> None:
-            hook(request)
-
-        return call
+    def _new_pool(tls: ssl.SSLContext) -> Pool:
+        return AsyncioPool(tls)
 
 
 class AsyncLock(LockState[asyncio.Event]):

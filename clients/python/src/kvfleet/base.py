@@ -7,75 +7,71 @@ import dataclasses
 import os
 import ssl
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Self
-
-import httpx
+from typing import TYPE_CHECKING, Self
 
 from .connection import Connection
 from .credentials import TokenFile, clean_token
+from .endpoints import Endpoints, SecretEndpoints
+from .forks import PerProcess, refuse_inherited_http
+from .pools import Pool
 from .runtime import Runtime
-from .secret import SecretOrigin, read_endpoint
 from .trust import OptionalCaFile, trusting
+lazy from .pools.custom import CustomPool
 
-_TENANTS = "/api/v1/tenants/"
-_TIMEOUT = httpx.Timeout(65, connect=2)
+if TYPE_CHECKING:
+    import httpx
+
+_MAX_TIMEOUT = 60
 
 
 class BaseClient[Http: (httpx.Client, httpx.AsyncClient)](ABC):
+    _runtime_type: type[Runtime]
+
     def __init__(
         self,
-        endpoint: str,
+        endpoint: str | Sequence[str],
         token: str = "",
         *,
         token_file: str | os.PathLike[str] | None = None,
         ca: str | os.PathLike[str] | None = None,
         http: Http | None = None,
     ) -> None:
-        """A client for the tenant at `endpoint` (``…/api/v1/tenants/<name>``).
+        """A client for the tenant at `endpoint` (``…/api/v1/tenants/<name>``). Of a list, it uses the next URL when one fails.
 
         `token_file` replaces `token`. It is read again after a 401, and before a request if the last read is more than a second ago.
         Without either, the client can only `login`.
 
         `ca` has the only certificates to trust: PEM text, or a file that is read for each new connection. Without it, the system's roots
-        apply. `http` is an HTTP client of your own: for its proxies, limits and time limits. It also decides which certificates to trust.
-        Feeds then share its connections, and a forked child cannot use the client.
+        apply. `http` is an httpx client of your own, for its proxies and hooks. It also decides which certificates to trust.
+        All requests then share its connections, and a forked child cannot use the client.
         Raises ValueError when `endpoint` is no URL of a tenant.
         """
-        endpoint = endpoint.strip().rstrip("/")
-        for name, value in (("endpoint", endpoint), ("token_file", token_file)):
-            if str(value).startswith("eyJ"):
-                raise ValueError(f"`{name}` is a token; pass the tenant's URL first, and the token as `token`")
-        server, found, tenant = endpoint.partition(_TENANTS)
-        if not server.startswith(("http://", "https://")) or not found or not tenant or "?" in tenant:
-            raise ValueError(f"endpoint `{endpoint}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")
-
+        endpoints = Endpoints([endpoint] if isinstance(endpoint, str) else endpoint)
+        if str(token_file).startswith("eyJ"):
+            raise ValueError("`token_file` is a token; pass the tenant's URL first, and the token as `token`")
         auth = None if token_file is None else TokenFile(Path(token_file))
-        fixed_token = clean_token(token) if auth is None else ""
+
         if http is None:
             # Reading the system's certificates takes a tenth of a second, which plain HTTP has no use for.
-            is_plain = server.startswith("http://")
-            options = {"timeout": _TIMEOUT, "verify": ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if is_plain else trusting(ca)}
-            runtime = self._new_runtime(self._new_http(options), options)
+            is_plain = all(server.startswith("http://") for server in endpoints.servers)
+            runtime = self._new_runtime(endpoints, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if is_plain else trusting(ca))
         else:
-            runtime = self._new_runtime(http, None)
-        self._connection = Connection(runtime, server, tenant, fixed_token, auth)
+            pool = PerProcess[Pool](CustomPool(http), refuse_inherited_http)
+            runtime = self._runtime_type(endpoints, pool, pool)
+        self._connection = Connection(runtime, clean_token(token) if auth is None else "", auth)
 
     @staticmethod
     @abstractmethod
-    def _new_http(options: dict[str, Any]) -> Http:
-        """Creates an HTTP client with these arguments."""
+    def _new_pool(tls: ssl.SSLContext) -> Pool: ...
 
-    @staticmethod
-    @abstractmethod
-    def _new_runtime(http: Http, options: dict[str, Any] | None) -> Runtime:
-        """Creates the runtime. `options` are for the HTTP clients of feeds and of forked children, and None if `http` is the caller's."""
+    @classmethod
+    def _new_runtime(cls, endpoints: Endpoints, tls: ssl.SSLContext) -> Runtime:
+        def pool() -> PerProcess[Pool]:
+            return PerProcess(cls._new_pool(tls), lambda: cls._new_pool(tls))
 
-    @staticmethod
-    @abstractmethod
-    def _request_hook(hook: Callable[[httpx.Request], None]) -> Callable[[httpx.Request], object]:
-        """Adapts a request hook to the kind of HTTP client."""
+        return cls._runtime_type(endpoints, pool(), pool())
 
     @classmethod
     def from_secret(cls, directory: str | os.PathLike[str], *, token_file: str | os.PathLike[str] | None = None) -> Self:
@@ -84,14 +80,13 @@ class BaseClient[Http: (httpx.Client, httpx.AsyncClient)](ABC):
         It prefers ``tlsEndpoint`` to ``endpoint``, and follows changes of both, ``token`` and ``ca.crt``. `token_file` replaces ``token``.
         """
         path = Path(directory)
-        url, trusted = read_endpoint(path), OptionalCaFile(path / "ca.crt")
-        if url.startswith("https://"):
+        endpoints = SecretEndpoints(path)
+        trusted = OptionalCaFile(path / "ca.crt")
+        if endpoints.servers[0].startswith("https://"):
             trusted.load()
 
-        options = {"timeout": _TIMEOUT, "verify": trusted, "event_hooks": {"request": [cls._request_hook(SecretOrigin(path))]}}
-        http = cls._new_http(options)
-        client = cls(url, token_file=token_file or path / "token", http=http)
-        client._connection = dataclasses.replace(client._connection, runtime=cls._new_runtime(http, options))
+        client = cls.__new__(cls)
+        client._connection = Connection(cls._new_runtime(endpoints, trusted), "", TokenFile(Path(token_file or path / "token")))
         return client
 
     @classmethod
@@ -99,32 +94,33 @@ class BaseClient[Http: (httpx.Client, httpx.AsyncClient)](ABC):
         """A client from ``KVFLEET_ENDPOINT``, ``KVFLEET_TOKEN`` and, if it is set, ``KVFLEET_CA``. Raises KeyError without them.
 
         It prefers ``KVFLEET_TLS_ENDPOINT`` to ``KVFLEET_ENDPOINT``. ``KVFLEET_TOKEN_FILE`` applies if there is no ``KVFLEET_TOKEN``. The
-        CA is a file or PEM text.
+        CA is a file or PEM text. Commas separate several endpoints.
         """
         names = ("TLS_ENDPOINT", "TOKEN", "TOKEN_FILE", "CA")
         tls_endpoint, token, token_file, ca = (os.environ.get(prefix + name, "").strip() or None for name in names)
-        endpoint = tls_endpoint or os.environ[f"{prefix}ENDPOINT"]
+        endpoint = (tls_endpoint or os.environ[f"{prefix}ENDPOINT"]).split(",")
         if token_file and not token:
             return cls(endpoint, token_file=token_file, ca=ca)
         return cls(endpoint, os.environ[f"{prefix}TOKEN"], ca=ca)
 
     def repeating(self, within: float) -> Self:
-        """The same client (they share connections), which repeats a call for so many seconds where that is safe.
-
-        A read is repeated after a 429, a 503 and a broken connection. What is sent as POST or PATCH (`create`, `update`, `patch`, `add`,
-        `push`, `pop`, batches and transactions) gets an ``Idempotency-Key``: the server does it once, however often it comes, so it is
-        repeated whatever became of it. A put and a deletion are repeated only if they certainly had no effect: the server has said so, or was
-        never reached. Otherwise they could undo what another client has written since. ``Retry-After`` is obeyed. The time bounds each wait
-        for the server, not an answer that keeps trickling in.
-        """
+        """The same client (they share connections), which retries a call for `within` seconds instead of 30. 0 disables retries."""
+        if not within >= 0:
+            raise ValueError(f"within={within!r} is no retry window: give seconds, or 0 to disable retries")
         return self._with(dataclasses.replace(self._connection, within=within))
+
+    def with_timeout(self, seconds: float) -> Self:
+        """The same client, which gives the server `seconds` for each attempt instead of 5. It waits one second longer for a response."""
+        if not 0 < seconds <= _MAX_TIMEOUT:
+            raise ValueError(f"seconds={seconds!r} is no timeout: give more than 0 and at most {_MAX_TIMEOUT} seconds")
+        return self._with(dataclasses.replace(self._connection, timeout=seconds))
 
     def once(self, key: str) -> Self:
         """The same client with an ``Idempotency-Key`` for the next change that it makes: 1 to 255 visible characters, such as a job's number.
 
         Whoever makes the same change with the same key again, in another process too, gets the first answer, and nothing is done twice. The
         server remembers it for ten minutes unless it is configured otherwise. Another change with the key is refused:
-        ``idempotency-mismatch``. Reads, `put` and `delete` take no key.
+        ``idempotency-mismatch``. Reads take no key.
         """
         return self._with(dataclasses.replace(self._connection, idempotency_key=key))
 

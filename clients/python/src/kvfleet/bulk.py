@@ -40,8 +40,7 @@ class BulkCalls(Calls):
         They are absent when this returns, however many they were. The bytes of more than 1,000 are given back a little later:
         `left_to_delete`. An empty prefix is every record of the tenant, and needs ``all=True``.
 
-        It is never repeated when its outcome is unknown: it would delete what was written since. Refused: ``invalid-parameter`` for an
-        empty prefix.
+        Refused: ``invalid-parameter`` for an empty prefix.
         """
         query = {"prefix": prefix, **write_query(ack), **({"dry_run": "true"} if dry_run else {}), **({"all": "true"} if all else {})}
         response = await self._connection.send("DELETE", "keys", query=query, is_read=dry_run)
@@ -81,16 +80,21 @@ class BulkCalls(Calls):
             found = Several(items=found.items + rest.items, left=rest.left, revision=found.revision)
         return found
 
-    async def batch(self, operations: Iterable[Operation]) -> BatchAnswer:
-        """Does all operations, or none. Refused: as the first one that cannot be done; `Refused.pointer` names it (``/ops/3``)."""
-        return await self._batch(operations, atomic=True)
+    async def batch(self, operations: Iterable[Operation], *, checks: Iterable[Check] = ()) -> BatchAnswer:
+        """Does all operations, or none. Refused: as the first one that cannot be done; `Refused.pointer` names it (``/ops/3``).
 
-    async def batch_of_each(self, operations: Iterable[Operation]) -> BatchAnswer:
-        """Does each operation that can be done: `results` of the answer says which could not, and why."""
-        return await self._batch(operations, atomic=False)
+        If one of `checks` does not hold, the batch is refused with ``precondition-failed``, and the pointer names that check (``/if/0``).
+        """
+        return await self._batch(operations, checks, atomic=True)
 
-    async def _batch(self, operations: Iterable[Operation], *, atomic: bool) -> BatchAnswer:
-        body = {"atomic": atomic, "ops": [operation.body for operation in operations]}
+    async def batch_of_each(self, operations: Iterable[Operation], *, checks: Iterable[Check] = ()) -> BatchAnswer:
+        """Does each operation that can be done: `results` of the answer says which could not, and why. `checks` are those of `batch`."""
+        return await self._batch(operations, checks, atomic=False)
+
+    async def _batch(self, operations: Iterable[Operation], checks: Iterable[Check], *, atomic: bool) -> BatchAnswer:
+        body: dict[str, Any] = {"atomic": atomic, "ops": [operation.body for operation in operations]}
+        if conditions := [check.body for check in checks]:
+            body["if"] = conditions
         sent: dict[str, Any] = read_body(await self._connection.post("batch", body), json.loads)
         return BatchAnswer(revision=sent["revision"], results=_results(sent), updated=sent["updated"])
 

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import functools
+import ssl
 import threading
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
-
-import httpx
 
 from .accounts import AccountCalls
 from .base import BaseClient
@@ -17,17 +16,21 @@ from .bulk import BulkCalls, ScanOptions
 from .changes import Changes
 from .importing import import_all
 from .lock import DEFAULT_TTL, LockState
+from .mirror import Mirror
 from .operations import Duration, Operation
 from .parameters import read_query
+from .pools import Pool
+from .pools.blocking import BlockingPool
 from .records import RecordCalls
 from .retries import GIVE_UP_AFTER
-from .runtime import Runtime
 from .transfer import Export
 from .types import Imported, Page, Record
 from .watch import Watch
 
 if TYPE_CHECKING:
     from typing import Self, Unpack
+
+    import httpx
 
 _T = TypeVar("_T")
 _P = ParamSpec("_P")
@@ -48,7 +51,7 @@ def _blocking(call: Callable[Concatenate[_AllCalls, _P], Coroutine[Any, Any, _T]
     return method
 
 
-class Client(BaseClient[httpx.Client]):
+class Client(BaseClient["httpx.Client"]):
     """A client for one tenant. Threads may share it. Close it, or use it in a ``with``.
 
     Every method raises `Refused` with the server's problem, `Unreachable` when the connection fails, and `Unexpected` for an answer that
@@ -67,6 +70,8 @@ class Client(BaseClient[httpx.Client]):
       timedelta) and ``any`` cost less, and say what they may miss in docs/api/consistency.md. Default: the tenant's level.
     - ``min_revision``: not before this revision, that of a write of one's own, say.
     """
+
+    _runtime_type = BlockingRuntime
 
     put = _blocking(RecordCalls.put)
     create = _blocking(RecordCalls.create)
@@ -123,7 +128,7 @@ class Client(BaseClient[httpx.Client]):
         """Follows the changes of one `key`, or of the keys that begin with `prefix`.
 
         It starts after the revision `since`, or else at the first ``next``. With `initial`, it starts with a ``put`` for each existing
-        record, in the order of their keys.
+        record, in the order of their keys. It holds these records in memory until they are complete.
 
         After a broken connection it resumes at any member, without gaps or duplicates. If requests fail for `give_up_after` seconds,
         ``next`` raises the last error. Without that limit, it logs a warning after 30 seconds and keeps retrying.
@@ -134,10 +139,18 @@ class Client(BaseClient[httpx.Client]):
     def watch(self, key: str, *, give_up_after: float | None = GIVE_UP_AFTER) -> Watch:
         """Follows one key: its current state, and then its state after every change.
 
-        If the history lacks a change or its value, the watch reads the key again and continues from there. If requests fail for
-        `give_up_after` seconds, ``next`` raises the last error. None means no limit.
+        After a broken connection, and if the history lacks a change or its value, the watch reads the key again and continues from there.
+        If requests fail for `give_up_after` seconds, ``next`` raises the last error. None means no limit.
         """
         return Watch(self._connection, key, give_up_after)
+
+    def mirror(self, prefix: str = "", *, give_up_after: float | None = GIVE_UP_AFTER) -> Mirror:
+        """Returns a local copy of the records whose keys begin with `prefix`. Entering its ``with``, or the first ``next``, loads it.
+
+        If requests fail for `give_up_after` seconds, the load raises the last error. None means no limit. A loaded mirror follows the
+        store in the background until it is closed. If that fails, it logs a warning and keeps its state, and `Mirror.age` grows.
+        """
+        return Mirror(self._connection, prefix, give_up_after)
 
     def lock(
         self, key: str, *, holder: str | None = None, ttl: float | timedelta = DEFAULT_TTL, give_up_after: float | None = GIVE_UP_AFTER
@@ -164,7 +177,7 @@ class Client(BaseClient[httpx.Client]):
         """All records whose keys begin with `prefix`, in the order of their keys and one by one, however many there are.
 
         What is written meanwhile may or may not be among them: `changes` with `Export.revision` as `since` has all of it. When the rest does
-        not come, a client that is `repeating` goes on behind the last record for so long, and ``next`` goes on there in any case. An export
+        not come, the client goes on behind the last record within its retry window, and ``next`` goes on there in any case. An export
         of another process goes on with `Export.reached` as `start_after`.
         """
         return Export(self._connection, prefix, start_after, read_query(consistency, max_staleness, min_revision))
@@ -190,7 +203,7 @@ class Client(BaseClient[httpx.Client]):
         return self._with(run(AccountCalls(self._connection)._login(username, password)))
 
     def close(self) -> None:
-        """Closes the connections of this client and its copies, and ends their feeds, watches and locks. Any thread may call it."""
+        """Closes the connections of this client and its copies, and ends their feeds, watches, mirrors and locks. Any thread may call it."""
         run(self._connection.runtime.close())
 
     def __enter__(self) -> Self:
@@ -200,20 +213,12 @@ class Client(BaseClient[httpx.Client]):
         self.close()
 
     @staticmethod
-    def _new_http(options: dict[str, Any]) -> httpx.Client:
-        return httpx.Client(**options)
-
-    @staticmethod
-    def _new_runtime(http: httpx.Client, options: dict[str, Any] | None) -> Runtime:
-        return BlockingRuntime(http, None if options is None else functools.partial(httpx.Client, **options))
-
-    @staticmethod
-    def _request_hook(hook: Callable[[httpx.Request], None]) -> Callable[[httpx.Request], object]:
-        return hook
+    def _new_pool(tls: ssl.SSLContext) -> Pool:
+        return BlockingPool(tls)
 
 
 class Lock(LockState[threading.Event]):
-    """One acquisition of a lock; see `Client.lock`. Background threads renew it and watch its record."""
+    """One acquisition of a lock; see `Client.lock`. A background thread renews it."""
 
     _event_type = threading.Event
 
@@ -228,7 +233,7 @@ class Lock(LockState[threading.Event]):
         return run(self._acquire(timeout))
 
     def try_acquire(self) -> bool:
-        """Acquires the lock if it is free, and returns whether it did. It retries failed requests for up to 5 seconds."""
+        """Acquires the lock if it is free, and returns whether it did. It retries failed requests for up to 10 seconds."""
         return self.acquire(timeout=0)
 
     def release(self) -> None:

@@ -19,7 +19,7 @@ def read_text(path: Path) -> str:
 
 
 def clean_token(text: str) -> str:
-    """Strips white space. Rejects text that is invalid in a header, because httpx would quote it in its error."""
+    """Strips white space. Rejects text that is invalid in a header, because the HTTP library would quote it in its error."""
     token = text.strip()
     if any(character < " " for character in token):
         raise ValueError("the token contains a line break or another control character: give it as one line")

@@ -8,78 +8,49 @@ from __future__ import annotations
 import base64
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from .types import Change, Page, Record, Several
 
-#: Reads what begins at a place of a text; also says where it ends.
-Reader = Callable[[str, int], "tuple[Any, int]"]
-
-_plain: Reader = json.JSONDecoder().raw_decode
+#: A member named `value`, unless it is a string without escapes, whose text is known anyway. A quote inside a string has a backslash.
+_VALUE = re.compile(r'"value"(?<!\\"value")\s*+:\s*+(?!"[^"\\]*+")')
 # Python refuses to convert integers of more than 4,300 digits.
-_unconverted: Reader = json.JSONDecoder(parse_int=str).raw_decode
-_space = re.compile(r"[ \t\r\n]*")
+_unconverted = json.JSONDecoder(parse_int=str).raw_decode
 
 
-def _skip(text: str, at: int) -> int:
-    found = _space.match(text, at)
-    return found.end() if found else at
+def parse(text: str, member: re.Pattern[str] = _VALUE) -> tuple[Any, list[str]]:
+    """Parses a document, but keeps the text of each outermost value that follows a match of `member`.
+
+    The document has the index of the text instead: ``{"value":[1.0]}`` gives ``{"value": 0}`` and ``["[1.0]"]``.
+    """
+    kept: list[str] = []
+    texts: list[str] = []
+    end = 0
+    while found := member.search(text, end):
+        start = found.end()
+        kept.append(f"{text[end:start]}{len(texts)}")
+        _, end = _unconverted(text, start)
+        texts.append(text[start:end])
+    kept.append(text[end:])
+    return json.loads("".join(kept)), texts
 
 
-def _raw(text: str, at: int) -> tuple[str, int]:
-    _, end = _unconverted(text, at)
-    return text[at:end], end
+def record_of(sent: Mapping[str, Any], texts: list[str]) -> Record:
+    """Returns the record with these members, which are from `parse`."""
+    given = sent.get("value")
+    is_text = sent["kind"] in ("string", "bytes", "counter")
+    value: bytes | None
+    if isinstance(given, str):
+        value = (given if is_text else f'"{given}"').encode()
+    elif given is not None:
+        value = (json.loads(texts[given]) if is_text else texts[given]).encode()
+    else:
+        value = base64.b64decode(sent["value_base64"]) if "value_base64" in sent else None
 
-
-def _object(text: str, at: int, readers: Mapping[str, Reader]) -> tuple[dict[str, Any], int]:
-    members: dict[str, Any] = {}
-    at = _skip(text, at + 1)
-    while text[at] != "}":
-        name, at = _plain(text, at)
-        colon = _skip(text, at)
-        members[name], at = readers.get(name, _plain)(text, _skip(text, colon + 1))
-        at = _skip(text, at)
-        if text[at] == ",":
-            at = _skip(text, at + 1)
-    return members, at + 1
-
-
-def _list(reader: Reader) -> Reader:
-    """Reads a list whose members `reader` reads."""
-
-    def read(text: str, at: int) -> tuple[list[Any], int]:
-        found = []
-        at = _skip(text, at + 1)
-        while text[at] != "]":
-            one, at = reader(text, at)
-            found.append(one)
-            at = _skip(text, at)
-            if text[at] == ",":
-                at = _skip(text, at + 1)
-        return found, at + 1
-
-    return read
-
-
-def _record(text: str, at: int) -> tuple[Record, int]:
-    sent, end = _object(text, at, {"value": _raw})
-    return record_of(sent), end
-
-
-def members(text: str, *, raw: tuple[str, ...]) -> dict[str, Any]:
-    """Returns the members of an object. Those named in `raw` stay JSON text."""
-    return _object(text, _skip(text, 0), dict.fromkeys(raw, _raw))[0]
-
-
-def record_of(sent: Mapping[str, Any]) -> Record:
-    """Returns the record with these members. `value` is JSON text."""
-    value = None
-    if "value" in sent:
-        is_text = sent["kind"] in ("string", "bytes", "counter")
-        value = (json.loads(sent["value"]) if is_text else sent["value"]).encode()
-    elif "value_base64" in sent:
-        value = base64.b64decode(sent["value_base64"])
+    meta = sent.get("meta", {})
+    if isinstance(meta.get("value"), int):
+        meta["value"] = json.loads(texts[meta["value"]])
     return Record(
         key=sent["key"],
         kind=sent["kind"],
@@ -90,36 +61,32 @@ def record_of(sent: Mapping[str, Any]) -> Record:
         created_at=sent["created_at"],
         updated_at=sent["updated_at"],
         expires_at=sent["expires_at"],
-        meta=sent.get("meta", {}),
+        meta=meta,
         count=sent.get("count"),
         timestamp=sent.get("timestamp"),
     )
 
 
-def _change(text: str, at: int) -> tuple[Change, int]:
-    sent, end = _object(text, at, {"item": _record})
-    return Change(kind=sent["type"], key=sent["key"], revision=sent["revision"], time=sent["time"], item=sent.get("item")), end
+def change_of(sent: Mapping[str, Any], texts: list[str]) -> Change:
+    """Returns the change with these members, which are from `parse`."""
+    item = record_of(sent["item"], texts) if "item" in sent else None
+    return Change(sent["type"], sent["key"], sent["revision"], sent["time"], item, value_omitted=item is not None and item.value is None)
 
 
 def record(text: str) -> Record:
     """A record alone."""
-    return _record(text, _skip(text, 0))[0]
+    return record_of(*parse(text))
 
 
 def page(text: str) -> Page:
     """A page of a scan."""
-    sent, _ = _object(text, _skip(text, 0), {"items": _list(_record)})
+    sent, texts = parse(text)
     prefixes = [one["prefix"] for one in sent.get("prefixes", [])]
-    return Page(items=sent["items"], prefixes=prefixes, cursor=sent.get("cursor"), revision=sent["revision"])
+    items = [record_of(one, texts) for one in sent["items"]]
+    return Page(items=items, prefixes=prefixes, cursor=sent.get("cursor"), revision=sent["revision"])
 
 
 def several(text: str) -> Several:
     """Records that were asked for by their keys."""
-    sent, _ = _object(text, _skip(text, 0), {"items": _list(_record)})
-    return Several(items=sent["items"], left=sent.get("left", []), revision=sent["revision"])
-
-
-def changes(text: str) -> tuple[list[Change], int]:
-    """Changes, and the revision up to which these are all."""
-    sent, _ = _object(text, _skip(text, 0), {"changes": _list(_change)})
-    return sent["changes"], sent["revision"]
+    sent, texts = parse(text)
+    return Several(items=[record_of(one, texts) for one in sent["items"]], left=sent.get("left", []), revision=sent["revision"])

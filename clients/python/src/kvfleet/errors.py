@@ -7,8 +7,6 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
-import httpx
-
 NOT_APPLIED = "not-applied"
 UNKNOWN = "unknown"
 
@@ -88,7 +86,7 @@ class Refused(Error):
         self.code = problem["code"]
         self.status = problem["status"]
         self.retryable = problem.get("retryable", False)
-        self.outcome = NOT_APPLIED if self.status < 500 or problem.get("outcome") == NOT_APPLIED else UNKNOWN
+        self.outcome = NOT_APPLIED if problem.get("outcome", NOT_APPLIED if self.status < 500 else UNKNOWN) == NOT_APPLIED else UNKNOWN
         self.pointer = problem.get("pointer")
         self.current_revision = problem.get("current_revision")
         self.current_timestamp = problem.get("current_timestamp")
@@ -100,7 +98,7 @@ class Refused(Error):
         self.detail = problem.get("detail", "")
 
     def ends_a_read_for_now(self) -> bool:
-        return self.status in (429, 503)
+        return self.status in (429, 503, 504)
 
     def is_verdict(self) -> bool:
         return self.code in _VERDICTS
@@ -126,12 +124,11 @@ class Unreachable(Error):
 
     _warns = True
 
-    def __init__(self, cause: httpx.RequestError) -> None:
-        never_sent = isinstance(cause, (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout))
+    def __init__(self, cause: Exception | str, *, was_sent: bool = True) -> None:
         said = str(cause) or type(cause).__name__
         super().__init__(f"the request to the server failed: {said}")
         self.retryable = True
-        self.outcome = NOT_APPLIED if never_sent else UNKNOWN
+        self.outcome = UNKNOWN if was_sent else NOT_APPLIED
 
     def ends_a_read_for_now(self) -> bool:
         return True
@@ -155,13 +152,12 @@ def reading() -> Iterator[None]:
         raise
 
 
-def refusal(response: httpx.Response) -> Error:
+def refusal(status: int, content: bytes, retry_after: str = "") -> Error:
     """The error that an answer of 300 or more stands for."""
     error: Error
     try:
-        error = Refused(json.loads(response.content))
+        error = Refused(json.loads(content))
     except (ValueError, KeyError, TypeError):
-        error = Unexpected(response.status_code, _PROXY_LIMIT if response.status_code == 413 else response.text)
-    wait = response.headers.get("retry-after", "")
-    error.retry_after = float(wait) if wait.isdecimal() else None
+        error = Unexpected(status, _PROXY_LIMIT if status == 413 else content.decode(errors="replace"))
+    error.retry_after = float(retry_after) if retry_after.isdecimal() else None
     return error

@@ -6,9 +6,8 @@ import json
 import re
 from collections.abc import Mapping
 
-import httpx
-
 from .errors import Unexpected
+from .pools import Response
 
 #: A proxy that compresses a response makes its tag weak (nginx) or appends the coding (Apache, Caddy).
 _TAG = re.compile(r'(?:W/)?"([1-9][0-9]*)(?:-(?:gzip|zstd|br|deflate))?"')
@@ -19,15 +18,15 @@ _PLAIN_TEXT = re.compile(r"(?! )[^\x00-\x1f\x7f]*(?<! )")
 _MAX_SINGLE_HEADERS = 80
 
 
-def required(response: httpx.Response, name: str, form: str) -> str:
+def required(response: Response, name: str, form: str) -> str:
     """Returns a header that matches the pattern `form`. Raises `Unexpected` otherwise."""
-    text: str = response.headers.get(name, "")
+    text = response.headers.get(name.lower(), "")
     if not re.fullmatch(form, text):
         raise _changed(response, name)
     return text
 
 
-def record_revision(response: httpx.Response) -> int:
+def record_revision(response: Response) -> int:
     """Returns the revision in ``ETag``. The ``KV-Revision`` of a read is no substitute: it is the member's revision."""
     tag = _TAG.fullmatch(response.headers.get("etag", ""))
     if tag is None:
@@ -35,14 +34,15 @@ def record_revision(response: httpx.Response) -> int:
     return int(tag[1])
 
 
-def stated_revision(response: httpx.Response) -> int:
+def stated_revision(response: Response) -> int:
     """Returns the revision in ``KV-Revision``."""
     return int(required(response, "KV-Revision", "[0-9]+"))
 
 
-def _changed(response: httpx.Response, name: str) -> Unexpected:
-    found = repr(response.headers[name][:60]) if name in response.headers else "missing"
-    return Unexpected(response.status_code, f"the header {name} is {found}; a proxy must pass it on unchanged")
+def _changed(response: Response, name: str) -> Unexpected:
+    text = response.headers.get(name.lower())
+    found = "missing" if text is None else repr(text[:60])
+    return Unexpected(response.status, f"the header {name} is {found}; a proxy must pass it on unchanged")
 
 
 def metadata(meta: Mapping[str, str]) -> dict[str, str]:

@@ -20,6 +20,8 @@ from .types import Imported, Record
 _MAX_RECORDS = 500
 #: Keeps a request, with its last line, within 1 MiB: one step of the server, and the default body limit of nginx.
 _MAX_BYTES = (1 << 20) - 64
+#: In seconds. A large collection takes the server several steps, and an abandoned request cannot be retried.
+_MAX_SILENCE = 65.0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -66,6 +68,7 @@ async def _send(connection: Connection, chunk: Chunk, on_conflict: str) -> Impor
     headers = {"content-type": "application/x-ndjson"}
     # Not `Connection.send`, because an import refuses an `Idempotency-Key`.
     request = connection.request("POST", "import", query=query, headers=headers, content=chunk.body())
+    request.timeout = max(request.timeout, _MAX_SILENCE)
     response = await connection.send_request(request, is_repeatable=chunk.last_key is None)
     return read_body(response, lambda text: _imported(json.loads(text)))
 

@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import functools
 import json
+import logging
 import math
 import os
 import secrets
@@ -21,9 +22,11 @@ from .bulk import BulkCalls
 from .connection import Connection
 from .errors import NOT_APPLIED, Closed, Error, LockLost, Refused
 from .forks import PerProcess
+from .operations import Check
 from .records import RecordCalls
 from .retries import Retrier, log
-from .runtime import Signal, Task
+from .runtime import Task
+from .signals import Signal
 from .transport import Backoff
 from .types import Record
 from .watch import KeyWatch
@@ -35,13 +38,16 @@ _RENEW_AFTER = 1 / 3
 _LOST_AFTER = 0.8
 #: The fraction of the TTL after which a renewal that hangs is sent again.
 _RENEWAL_TIMEOUT = 0.2
-#: Maximum seconds for a release, and minimum seconds for which an acquisition with a timeout retries failed requests.
-_REQUEST_TIME = 5.0
-#: Seconds after which a creation that hangs is sent again: twice the server's default request timeout.
-_CREATE_TIMEOUT = 10.0
+#: Maximum seconds for a release, and for each of its attempts.
+_RELEASE_TIME = 5.0
+_RELEASE_TIMEOUT = 2.0
+#: Minimum seconds for which an acquisition with a timeout retries failed requests. That outlasts one silent connection.
+_MIN_ACQUIRE_TIME = 10.0
 #: Maximum seconds for which a cancelled acquisition waits for the removal of its record. The removal continues in the background.
 _CANCEL_WAIT = 0.5
 _MAX_TTL = timedelta(days=3650).total_seconds()
+#: An acquisition keeps trying after these refusals, because other records may expire or be deleted.
+_FULL = ("key-count-exceeded", "storage-quota-exceeded")
 
 _RECORD_GONE = "its record is gone or belongs to another holder"
 _TOO_LATE = "no renewal succeeded in time"
@@ -89,7 +95,7 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
         if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 1 <= seconds <= _MAX_TTL:
             raise ValueError(f"ttl={ttl!r} is no TTL of a lock: give seconds or a timedelta, from 1 second to 10 years")
 
-        self._connection = dataclasses.replace(connection, within=None, idempotency_key=None)
+        self._connection = dataclasses.replace(connection, within=0, idempotency_key=None)
         self._key = arguments.text("the key", key)
         self._holder = socket.gethostname() if holder is None else arguments.text("holder", holder)
         self._ttl = seconds
@@ -100,6 +106,7 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
         self._active = dataclasses.replace(self._connection, runtime=connection.runtime.stopped_by(self._ended))
         self._candidate = _Candidate()
         self._is_acquiring = False
+        self._has_reported_quota = False
         self._fencing_number: int | None = None
         self._valid_until = -math.inf
         self._removal: Task[None] | None = None
@@ -148,6 +155,11 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
             raise RuntimeError("the lock has no fencing number yet: acquire it first")
         return self._fencing_number
 
+    @property
+    def check(self) -> Check:
+        """The condition of a fenced batch or transaction. It holds until this holder's record is gone, so the store itself decides."""
+        return Check.created(self._key, self.fencing_number)
+
     # Acquisition
 
     async def _acquire(self, timeout: float | None) -> bool:
@@ -157,19 +169,23 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
         deadline = math.inf if timeout is None else time.monotonic() + timeout
         limit = self._give_up_after
         if timeout is not None:
-            limit = min(max(timeout, _REQUEST_TIME), math.inf if limit is None else limit)
-        retrier = Retrier(self._active, limit)
+            limit = min(max(timeout, _MIN_ACQUIRE_TIME), math.inf if limit is None else limit)
+        retrier = Retrier(self._active, limit, _FULL)
 
         # Forked processes may all have a copy of this object, and each of them needs its own id.
         self._candidate = _Candidate()
         self._pid = os.getpid()
         self._is_acquiring = True
         try:
-            while not await self._try_to_hold(retrier):
-                if time.monotonic() >= deadline:
-                    return False
-                await self._wait_until_free(limit, deadline)
-            return True
+            if await self._try_to_hold(retrier):
+                return True
+            with self._connection.waiters.join(self._key) as turn:
+                await self._active.runtime.wait(turn, deadline=deadline)
+                while time.monotonic() < deadline:
+                    await self._wait_until_free(limit, deadline)
+                    if await self._try_to_hold(retrier):
+                        return True
+            return False
         finally:
             self._is_acquiring = False
             if self._fencing_number is None:
@@ -197,7 +213,6 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
         self._active.runtime.ensure_open()
 
         self._active.runtime.start(functools.partial(self._keep, sent_at))
-        self._active.runtime.start(self._watch_record)
         return True
 
     async def _create_to_the_end(self, candidate: _Candidate) -> int | None:
@@ -215,12 +230,16 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
             candidate.sent_at = now
 
         try:
-            revision = await self._write(candidate, if_revision=0, timeout=_CREATE_TIMEOUT)
+            value = {"holder": self._holder, "id": candidate.id}
+            revision = (await RecordCalls(self._active).put(self._key, value, ttl=self._ttl, if_revision=0)).revision
             candidate.sent_at = now
             return revision
         except Error as error:
             if error.outcome == NOT_APPLIED:
                 candidate.sent_at = earlier
+            if error.code in _FULL and not self._has_reported_quota:
+                log.warning("cannot create the lock %r, still retrying: %s", self._key, error)
+                self._has_reported_quota = True
             if error.code != "precondition-failed":
                 raise
 
@@ -237,7 +256,7 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
                     # The `expire` event may come late.
                     expiry = time.monotonic() + _lifetime(record)
         finally:
-            watch._stop.set()
+            watch._events.close()
 
     async def _withdraw(self) -> None:
         """Removes the record that a failed or cancelled acquisition may have written."""
@@ -277,34 +296,29 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
         """Returns when the successful write was sent, or None if the record is no longer ours. It retries until the lock ends."""
         candidate = self._candidate
         timeout = self._ttl * _RENEWAL_TIMEOUT
+        connection = dataclasses.replace(self._active, runtime=self._active.runtime.reserved(), max_silence=timeout)
         backoff = Backoff()
+        level = logging.WARNING
         while self._is_held() and candidate.revision is not None:
             sent_at = time.monotonic()
             try:
                 try:
-                    candidate.revision = await self._write(candidate, if_revision=candidate.revision, timeout=timeout)
+                    # The server has a separate allowance for a request with only a TTL and a revision.
+                    renewed = await RecordCalls(connection).patch(self._key, ttl=self._ttl, if_revision=candidate.revision)
+                    candidate.revision = renewed.revision
                     return sent_at
                 except Refused as error:
+                    if error.code == "key-not-found" or error.current_revision == 0:
+                        return None
                     if error.code != "precondition-failed":
                         raise
                 # A renewal with an unknown outcome, or a restore, may have changed the revision. Only a write extends the lock.
-                candidate.revision = await self._read_revision(candidate, dataclasses.replace(self._active, timeout=timeout))
+                candidate.revision = await self._read_revision(candidate, connection)
             except Error as error:
-                log.info("renewing the lock %r failed: %s", self._key, error)
-                await self._active.runtime.sleep(min(backoff.next_pause(error), timeout))
+                log.log(level, "renewing the lock %r failed, still retrying: %s", self._key, error)
+                level = logging.INFO
+                await connection.runtime.sleep(min(backoff.next_pause(error), timeout))
         return None
-
-    async def _watch_record(self) -> None:
-        """Ends the lock as soon as its record is removed or replaced. Without the feed, the next renewal notices that."""
-        watch = KeyWatch(self._active, self._key, None)
-        try:
-            while (record := (await watch._next()).record) and self._candidate.owns(record):
-                pass
-            self._lose(_RECORD_GONE)
-        except Closed:
-            pass
-        except Error as error:
-            log.warning("cannot watch the lock %r, so only a renewal notices its removal: %s", self._key, error)
 
     def _check_for_loss(self) -> None:
         """Notices a loss that the renewal has not had time to report."""
@@ -359,7 +373,7 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
 
     async def _remove_or_warn(self, candidate: _Candidate) -> None:
         try:
-            await Retrier(self._connection, _REQUEST_TIME).call(functools.partial(self._remove, candidate))
+            await Retrier(self._connection, _RELEASE_TIME).call(functools.partial(self._remove, candidate))
         except (Error, Closed) as error:
             log.warning("could not release the lock %r, which expires within %g s: %s", self._key, self._ttl, error)
 
@@ -368,25 +382,19 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
         if candidate.attempt is not None:
             await self._connection.runtime.wait(candidate.attempt)
 
-        revision = candidate.revision or await self._read_revision(candidate, self._connection)
+        connection = dataclasses.replace(self._connection, runtime=self._connection.runtime.reserved(), max_silence=_RELEASE_TIMEOUT)
+        revision = candidate.revision or await self._read_revision(candidate, connection)
         while revision is not None:
             try:
-                await RecordCalls(self._connection).delete(self._key, if_revision=revision)
+                await RecordCalls(connection).delete(self._key, if_revision=revision)
                 return
             except Error as error:
                 if error.outcome != NOT_APPLIED:
                     candidate.may_be_deleted = True
                 if error.code != "precondition-failed":
                     raise
-            revision = await self._read_revision(candidate, self._connection)
+            revision = await self._read_revision(candidate, connection)
         candidate.was_gone = not candidate.may_be_deleted
-
-    # Requests
-
-    async def _write(self, candidate: _Candidate, *, if_revision: int, timeout: float) -> int:
-        calls = RecordCalls(dataclasses.replace(self._active, timeout=timeout))
-        written = await calls.put(self._key, {"holder": self._holder, "id": candidate.id}, ttl=self._ttl, if_revision=if_revision)
-        return written.revision
 
     async def _read_revision(self, candidate: _Candidate, connection: Connection) -> int | None:
         """Returns the revision of the record if it is the candidate's."""

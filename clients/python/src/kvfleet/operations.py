@@ -149,7 +149,7 @@ def _condition(revision: int | None, exists: bool | None) -> dict[str, Any] | No
 
 @dataclass(frozen=True)
 class Check:
-    """What must hold of a record for the first list of a transaction to be done."""
+    """What must hold of a record for a batch, or the first list of a transaction, to be done."""
 
     body: dict[str, Any]
 
@@ -157,6 +157,11 @@ class Check:
     def revision(cls, key: str, revision: int) -> Check:
         """The record has this revision; 0 = it is absent."""
         return cls({"key": key, "revision": revision})
+
+    @classmethod
+    def created(cls, key: str, revision: int) -> Check:
+        """The record was created at this revision, whatever has updated it since; 0 = it is absent."""
+        return cls({"key": key, "create_revision": revision})
 
     @classmethod
     def exists(cls, key: str) -> Check:

@@ -21,6 +21,7 @@ _TEMPLATES = {
     "application/vnd.kv.zset+json": "{%s%s}",
     "application/vnd.kv.stream+json": _STREAM,
 }
+_SECTION = re.compile(r'"(?:entries|state)"\s*:\s*')
 _decode = json.JSONDecoder(parse_int=str).raw_decode
 _separator = re.compile(r"\s*([,:]?)\s*")
 
@@ -52,8 +53,8 @@ def _sections(template: str, text: str) -> tuple[str, str]:
     """Returns the elements without their brackets. Only a stream has a second section."""
     if template != _STREAM:
         return text.strip()[1:-1].strip(), ""
-    members = envelopes.members(text, raw=("entries", "state"))
-    return members["entries"][1:-1].strip(), members["state"][1:-1].strip()
+    members, texts = envelopes.parse(text, _SECTION)
+    return texts[members["entries"]][1:-1].strip(), texts[members["state"]][1:-1].strip()
 
 
 def _runs(elements: str) -> Iterator[str]:

@@ -6,14 +6,13 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, TypedDict, Unpack
 
-import httpx
-
 from . import arguments, envelopes
 from .connection import Calls, compact_json, read_body
 from .errors import Refused
 from .headers import metadata, record_revision, required, stated_revision
 from .operations import Duration, Operation, Timestamp, milliseconds
 from .parameters import condition, read_query, write_query
+from .pools import Response
 from .types import ChangedList, Counted, Item, Patched, Written
 
 _BYTES = "application/octet-stream"
@@ -140,7 +139,7 @@ class RecordCalls(Calls):
             response = await self._connection.send_for_key("PATCH", "keys", key, query=query, headers=headers, content=content)
         # The record may have changed again: then its entity tag is of a later revision.
         revision = stated_revision(response)
-        return Patched(revision, None if response.status_code == 204 else read_body(response, envelopes.record))
+        return Patched(revision, None if response.status == 204 else read_body(response, envelopes.record))
 
     async def get(
         self,
@@ -266,9 +265,9 @@ def _is_json(value: Any) -> bool:
     return True
 
 
-def _written(response: httpx.Response) -> Written:
+def _written(response: Response) -> Written:
     revision = _number(response, "kv-revision") or record_revision(response)
-    return Written(revision=revision, created=response.status_code == 201)
+    return Written(revision=revision, created=response.status == 201)
 
 
 def _counted(sent: dict[str, Any]) -> Counted:
@@ -279,6 +278,6 @@ def _changed_list(sent: dict[str, Any]) -> ChangedList:
     return ChangedList(count=sent["count"], revision=sent["revision"], values=sent.get("values", []), meta=sent.get("meta", {}))
 
 
-def _number(response: httpx.Response, name: str) -> int | None:
+def _number(response: Response, name: str) -> int | None:
     text = response.headers.get(name, "").strip('"')
     return int(text) if text.isdecimal() else None

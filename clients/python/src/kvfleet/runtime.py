@@ -10,36 +10,15 @@ import copy
 import math
 import time
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import Any
+from asyncio import CancelledError
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Self
 
-import httpx
-
-from .errors import Closed
+from .endpoints import Endpoints
+from .errors import Closed, Error, refusal
 from .forks import PerProcess
-
-
-class Signal:
-    """A flag that is set once, from any thread. It takes no lock, so a signal handler may set it too."""
-
-    def __init__(self) -> None:
-        self.is_set = False
-        #: The callbacks of a parent process would abort its connections.
-        self._callbacks = PerProcess[set[Callable[[], object]]](set(), set)
-
-    def set(self) -> None:
-        self.is_set = True
-        for callback in self._callbacks.get().copy():
-            callback()
-
-    def subscribe(self, callback: Callable[[], object]) -> None:
-        """Calls `callback` at least once when the flag is set, or now if it already is."""
-        self._callbacks.get().add(callback)
-        if self.is_set:
-            callback()
-
-    def unsubscribe(self, callback: Callable[[], object]) -> None:
-        self._callbacks.get().discard(callback)
+from .pools import Pool, Request, Response
+from .signals import Signal
 
 
 class Task[T]:
@@ -74,59 +53,75 @@ class Task[T]:
 class Runtime(ABC):
     """Sends requests, waits and starts tasks. Deadlines are values of `time.monotonic`."""
 
-    def __init__(self) -> None:
+    def __init__(self, endpoints: Endpoints, pool: PerProcess[Pool], reserved_pool: PerProcess[Pool]) -> None:
+        self.endpoints = endpoints
+        self._pool = pool
+        self._reserved_pool = reserved_pool
         self._closed = Signal()
-        #: If one of these is set, `send`, `wait`, `sleep` and `interruptible` raise `Closed`.
+        #: If one of these is set, `send`, `wait`, `sleep` and `interruptible` raise `Closed`, and streams are aborted.
         self._stops = [self._closed]
-
-    @property
-    @abstractmethod
-    def _http(self) -> httpx.Client | httpx.AsyncClient:
-        """The HTTP client of this process."""
-
-    @abstractmethod
-    async def _send(self, request: httpx.Request, options: dict[str, Any]) -> httpx.Response: ...
 
     @abstractmethod
     async def _wait(self, signals: Sequence[Signal], timeout: float | None) -> None: ...
 
     @abstractmethod
-    def chunks(self, response: httpx.Response) -> AsyncIterator[bytes]:
-        """Iterates over a streamed body. The connection is released at its end, or when the iterator is dropped after a read."""
-
-    @abstractmethod
-    async def discard(self, response: httpx.Response) -> None:
-        """Closes a streamed response without reading it."""
-
-    @abstractmethod
     def start[T](self, work: Callable[[], Awaitable[T]]) -> Task[T]:
         """Runs `work` in the background. It does not keep the process alive."""
 
-    @abstractmethod
-    def for_feed(self, stop: Signal) -> Runtime:
-        """Returns a runtime for long polls that also ends with `stop`. Its connections are not taken from other requests."""
-
-    @abstractmethod
     async def close(self) -> None:
         """Stops all background work, and closes the connections."""
+        self._closed.set()
+        for pool in {self._pool.peek(), self._reserved_pool.peek()}:
+            if pool is not None:
+                await pool.close()
 
-    def build_request(self, method: str, url: str, **parts: Any) -> httpx.Request:
-        return self._http.build_request(method, url, **parts)
+    def reserved(self) -> Self:
+        """Returns a runtime for held locks and for sessions, whose requests never queue behind other calls."""
+        other = copy.copy(self)
+        other._pool = self._reserved_pool
+        return other
 
-    def stopped_by(self, stop: Signal) -> Runtime:
+    def stopped_by(self, stop: Signal) -> Self:
         """Returns a runtime that also ends with `stop`."""
         other = copy.copy(self)
         other._stops = [*self._stops, stop]
         return other
 
+    def _is_stopped(self) -> bool:
+        return any(stop.is_set for stop in self._stops)
+
     def ensure_open(self) -> None:
-        if any(stop.is_set for stop in self._stops):
+        if self._is_stopped():
             raise Closed("the client has been closed" if self._closed.is_set else "the feed or lock has been closed")
 
-    async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
-        """Sends a request once, with the options of `httpx.Client.send`. The body of a failure is always read."""
+    async def send(self, request: Request) -> Response:
+        """Sends a request once, to the current endpoint. Raises an `Error` unless the response is a success."""
+        pool = self._pool.get()
+        if request.is_stream:
+            return await self._exchange(pool, request)
+        # The endpoint is chosen after the wait, because it may change meanwhile.
+        async with pool.admission():
+            return await self._exchange(pool, request)
+
+    async def _exchange(self, pool: Pool, request: Request) -> Response:
         self.ensure_open()
-        return await self._send(request, options)
+        route = self.endpoints.route()
+        sent_at = time.monotonic()
+        try:
+            response = await pool.send(route, request, self._stops)
+            if not 200 <= response.status < 300:
+                raise refusal(response.status, response.content, response.headers.get("retry-after", ""))
+            route.failing_since = math.inf
+            return response
+        except Error as error:
+            # An aborted stream says nothing about its server.
+            if not self._is_stopped():
+                self.endpoints.report_failure(route, error)
+            raise
+        except CancelledError:
+            # Every caller's deadline may be shorter than the request's timeout.
+            self.endpoints.report_unavailable(route, sent_at, request.timeout)
+            raise
 
     async def wait(self, *signals: Signal, deadline: float = math.inf) -> None:
         """Waits until one of the signals is set, or until the deadline."""

@@ -13,13 +13,12 @@ import threading
 import time
 from asyncio import CancelledError
 
-import httpx
-
 from .account_types import parse
 from .credentials import TokenSource
 from .errors import NOT_APPLIED, Closed, Error, Unreachable
-from .runtime import Runtime, Signal
-from .transport import send_once
+from .pools import Request, Response
+from .runtime import Runtime
+from .signals import Signal
 
 #: The server's default request timeout plus a margin for the round trip, in seconds.
 _REFRESH_TIMEOUT = 6.0
@@ -32,9 +31,8 @@ _REPEAT_WINDOW = 30.0
 class Session(TokenSource):
     """Sends a session's access token, and refreshes it during the last third of its lifetime. Callers share one refresh."""
 
-    def __init__(self, runtime: Runtime, refresh_url: str, login: httpx.Response) -> None:
+    def __init__(self, runtime: Runtime, login: Response) -> None:
         self._runtime = runtime
-        self._refresh_url = refresh_url
         self._pid = os.getpid()
         #: The end of the refresh in flight, if there is one.
         self._refreshing: Signal | None = None
@@ -52,7 +50,7 @@ class Session(TokenSource):
         while (refreshing := self._claim(own)) is not own:
             await self._runtime.wait(refreshing, deadline=deadline)
             if not refreshing.is_set:
-                raise Unreachable(httpx.PoolTimeout("another caller's refresh of the session has not finished"))
+                raise Unreachable("another caller's refresh of the session has not finished", was_sent=False)
 
         try:
             if self.token == stale:
@@ -76,7 +74,7 @@ class Session(TokenSource):
             with contextlib.suppress(Error):
                 await self.renew(token)
 
-    def _accept(self, response: httpx.Response) -> None:
+    def _accept(self, response: Response) -> None:
         access, refresh, lifetime = parse(response, lambda body: (body["access_token"], body["refresh_token"], float(body["expires_in"])))
         now = time.monotonic()
         self._refresh_at, self._expires_at = now + lifetime * 2 / 3, now + lifetime
@@ -88,9 +86,9 @@ class Session(TokenSource):
         """Makes one refresh request. The caller has claimed the refresh."""
         start = time.monotonic()
         headers = {"authorization": f"Bearer {self._refresh_token}"}
-        request = self._runtime.build_request("POST", self._refresh_url, headers=headers, timeout=_REFRESH_TIMEOUT)
+        request = Request("POST", "/api/v1/auth/refresh", headers, None, _REFRESH_TIMEOUT)
         try:
-            self._accept(await send_once(self._runtime, request, None))
+            self._accept(await self._runtime.send(request))
         except Error as error:
             self._refresh_at = time.monotonic() + _RETRY_DELAY
             if error.outcome != NOT_APPLIED:

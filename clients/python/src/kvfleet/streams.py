@@ -1,4 +1,4 @@
-"""The blocking and the asynchronous iterator of feeds and watches."""
+"""The blocking and the asynchronous iterator of feeds, watches and mirrors."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from typing import Self
 
 from .blocking_runtime import run
 from .errors import Closed
-from .runtime import Signal
+from .events import EventStream
 
 
 class Stream[T](Iterator[T]):
     """An iterator that waits for its next item until it is closed. After an `Error`, ``next`` continues without a gap."""
 
-    _stop: Signal
+    _events: EventStream
 
     @abstractmethod
     async def _next(self) -> T: ...
@@ -27,7 +27,7 @@ class Stream[T](Iterator[T]):
 
     def close(self) -> None:
         """Ends the iteration, also while it waits. Any thread may call it."""
-        self._stop.set()
+        self._events.close()
 
     def __enter__(self) -> Self:
         return self
@@ -39,7 +39,7 @@ class Stream[T](Iterator[T]):
 class AsyncStream[T](AsyncIterator[T]):
     """An iterator that waits for its next item until it is closed. After an `Error` or a cancellation, it continues without a gap."""
 
-    _stop: Signal
+    _events: EventStream
 
     @abstractmethod
     async def _next(self) -> T: ...
@@ -52,7 +52,7 @@ class AsyncStream[T](AsyncIterator[T]):
 
     async def close(self) -> None:
         """Ends the iteration, also while another task waits in it."""
-        self._stop.set()
+        self._events.close()
 
     async def __aenter__(self) -> Self:
         return self

@@ -6,21 +6,23 @@ import base64
 import contextlib
 import dataclasses
 import json
+import math
 import time
-from collections import deque
 from collections.abc import AsyncIterator, Iterator
-
-import httpx
 
 from . import envelopes
 from .blocking_runtime import run
-from .connection import LONG_TIMEOUT, Connection
-from .errors import Error, Unexpected, Unreachable, reading, refusal
+from .connection import Connection
+from .errors import Error, Refused, Unexpected, Unreachable, reading
 from .forks import PerProcess
 from .headers import stated_revision
 from .parts import join
-from .transport import Backoff, send_once
+from .pools import Lines, Response
+from .transport import Backoff
 from .types import Record
+
+#: In seconds. The server may take 30 s for a page.
+_MAX_SILENCE = 35.0
 
 
 class ExportReader:
@@ -38,7 +40,7 @@ class ExportReader:
         self._connection = connection
         self._query = query if prefix is None else {"prefix": prefix} | query
         #: The open response. A forked child requests the rest itself.
-        self._lines = PerProcess[_Lines | None](None, lambda: None)
+        self._response = PerProcess[Response | None](None, lambda: None)
         self._is_over = False
         #: Records of the current response, to compare with the count in its last line.
         self._count = 0
@@ -48,11 +50,11 @@ class ExportReader:
     def rewind(self, reached: str | None) -> None:
         """Continues after an earlier value of `reached`."""
         self.reached, self._is_over = reached, False
-        self._lines.set(None)
+        self._response.set(None)
 
     async def _next_record(self) -> Record | None:
         """Returns the next record, or None after the last one. After any exception, another call requests the rest again."""
-        end = time.monotonic() + (self._connection.within or 0)
+        end = math.inf
         backoff = Backoff()
         may_reconnect = True
         while not self._is_over:
@@ -60,13 +62,14 @@ class ExportReader:
                 with reading():
                     return await self._read()
             except BaseException as error:
-                self._lines.set(None)
+                self._response.set(None)
                 if not isinstance(error, Error):
                     raise
                 if error.status == 401 and may_reconnect:
                     # The token expired during the response. A new request renews it.
                     may_reconnect = False
                     continue
+                end = min(end, time.monotonic() + self._connection.within)
                 pause = backoff.next_pause(error)
                 if not error.ends_a_read_for_now() or time.monotonic() + pause >= end:
                     raise
@@ -76,32 +79,38 @@ class ExportReader:
     async def _read(self) -> Record | None:
         if self._gap:
             raise self._gap
-        lines = self._lines.get()
-        if lines is None:
-            lines = await self._open()
-            self._lines.set(lines)
+        response = self._response.get()
+        if response is None:
+            response = await self._open()
+            self._response.set(response)
             self._count = 0
+        try:
+            return await self._read_record(response.lines)
+        except Error as error:
+            self._connection.runtime.endpoints.report_failure(response.route, error)
+            raise
+
+    async def _read_record(self, lines: Lines) -> Record | None:
         parts: list[str] = []
         while (line := await lines.read()) is not None:
             try:
-                sent = envelopes.members(line.decode(), raw=("value",))
+                sent, texts = envelopes.parse(line.decode())
                 if "end" not in sent and sent.get("part", sent.get("parts", 0)) != len(parts):
                     raise Unexpected(200, "a part of a large collection did not arrive; export again")
                 if "part" in sent:
-                    parts.append(sent.get("value") or base64.b64decode(sent["value_base64"]).decode())
+                    parts.append(texts[sent["value"]] if "value" in sent else base64.b64decode(sent["value_base64"]).decode())
                     continue
-                record = envelopes.record_of(sent)
+                record = envelopes.record_of(sent, texts)
                 if parts:
                     record = dataclasses.replace(record, value=join(record, parts))
             except (ValueError, LookupError, TypeError) as cause:
                 self._end(line, cause)
-                await lines.drain()
-                self._lines.set(None)
+                self._response.set(None)
                 return None
             self.reached = record.key
             self._count += 1
             return record
-        raise Unreachable(httpx.RemoteProtocolError("the export broke off before its end"))
+        raise Unreachable("the export broke off before its end")
 
     def _end(self, line: bytes, cause: Exception) -> None:
         """What is no record is the last line: it says that these were all, or why not."""
@@ -112,60 +121,23 @@ class ExportReader:
                 detail = f"the export counted {last['count']} records, but {self._count} arrived; start a new export"
                 self._gap = Unexpected(200, detail)
                 raise self._gap from None
-            failure = None if is_whole else refusal(httpx.Response(last["problem"]["status"], json=last["problem"]))
+            failure = None if is_whole else Refused(last["problem"])
         except (ValueError, LookupError, TypeError):
             raise Unexpected(200, line.decode(errors="replace")) from cause
         if failure:
             raise failure
         self._is_over = True
 
-    async def _open(self) -> _Lines:
-        runtime = self._connection.runtime
+    async def _open(self) -> Response:
         query = self._query | ({} if self.reached is None else {"start_after": self.reached})
         # Before the first record, any revision will do.
         is_resumed = self.reached != self._start_after
         if is_resumed:
             query["revision"] = str(self.revision)
-        request = self._connection.request("GET", "export", query=query, timeout=LONG_TIMEOUT)
-        response = await send_once(runtime, request, self._connection.auth, is_stream=True)
-
-        try:
-            if not is_resumed:
-                self.revision = stated_revision(response)
-        except Unexpected:
-            await runtime.discard(response)
-            raise
-        return _Lines(runtime.chunks(response))
-
-
-class _Lines:
-    """The complete lines of one response. The line iterators of httpx also split at characters that JSON allows in a string."""
-
-    def __init__(self, chunks: AsyncIterator[bytes]) -> None:
-        self._chunks = chunks
-        self._complete: deque[bytes] = deque()
-        self._partial: list[bytes] = []
-
-    async def read(self) -> bytes | None:
-        while not self._complete:
-            try:
-                chunk = await anext(self._chunks)
-            except StopAsyncIteration:
-                return None
-            except (httpx.TransportError, httpx.DecodingError) as cause:
-                raise Unreachable(cause) from cause
-
-            first, *others = chunk.split(b"\n")
-            self._partial.append(first)
-            for other in others:
-                self._complete.append(b"".join(self._partial))
-                self._partial = [other]
-        return self._complete.popleft()
-
-    async def drain(self) -> None:
-        """Reads the end of the body after the last line, which releases the connection. The export is complete even if that fails."""
-        with contextlib.suppress(Unreachable):
-            await self.read()
+        response = await self._connection.open_stream("export", query, {}, _MAX_SILENCE)
+        if not is_resumed:
+            self.revision = stated_revision(response)
+        return response
 
 
 class Export(ExportReader, Iterator[Record]):

@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import time
 
-import httpx
-
 from .credentials import TokenSource
-from .errors import NOT_APPLIED, Error, Refused, Unreachable, refusal
+from .errors import NOT_APPLIED, Error, Refused
+from .pools import Request, Response
 from .runtime import Runtime
 
 #: Between an attempt and the next one, in seconds; doubled each time, up to the longest.
 _FIRST_PAUSE = 0.05
 _LONGEST_PAUSE = 1.0
-#: How long a server tries to answer, unless configured. It is told only of less.
-_USUAL = 5.0
+#: How long a server tries to answer, unless configured. It is told only of another time.
+SERVER_TIMEOUT = 5.0
 #: For the way there and back, beside the time that the server is given.
-_ON_THE_WAY = 1.0
+ROUND_TRIP = 1.0
 
 
 class Backoff:
@@ -32,15 +31,11 @@ class Backoff:
         return pause
 
 
-async def send(
-    runtime: Runtime, request: httpx.Request, *, is_read: bool, within: float | None, auth: TokenSource | None = None
-) -> httpx.Response:
-    """Sends a request, and with `within` repeats it for so many seconds where that is safe. Raises what the last attempt ended with.
+async def send(runtime: Runtime, request: Request, *, is_read: bool, within: float, timeout: float, auth: TokenSource | None) -> Response:
+    """Sends a request, and repeats it for `within` seconds where that is safe. Raises what the last attempt ended with.
 
-    What has an ``Idempotency-Key`` is done once, however often it is sent.
+    The server gets `timeout` seconds for each attempt. What has an ``Idempotency-Key`` is done once, however often it is sent.
     """
-    if within is None:
-        return await send_once(runtime, request, auth)
     end = time.monotonic() + within
     backoff = Backoff()
     tells_time = True
@@ -48,12 +43,13 @@ async def send(
     #: Why it is not known whether the server has done it.
     doubt: Error | None = None
     while True:
-        left = max(end - time.monotonic(), 0.001)
+        # So a write that cannot be done in time is answered with its outcome, and not cut off.
+        allowed = min(timeout, max(end - time.monotonic(), 0.001)) if within else timeout
         request.headers.pop("kv-timeout", None)
-        if tells_time and left < _USUAL:
-            # So a write that cannot be done in time is answered with its outcome, and not cut off.
-            request.headers["kv-timeout"] = f"{max(round(left * 1000), 1)}ms"
-        request.extensions["timeout"] = httpx.Timeout(left + _ON_THE_WAY, connect=min(left, 2.0)).as_dict()
+        if tells_time and allowed != SERVER_TIMEOUT:
+            request.headers["kv-timeout"] = f"{max(round(allowed * 1000), 1)}ms"
+        if allowed < timeout:
+            request.timeout = min(request.timeout, allowed + ROUND_TRIP)
         try:
             return await send_once(runtime, request, auth)
         except Error as error:
@@ -73,16 +69,15 @@ async def send(
         await runtime.sleep(pause)
 
 
-async def send_once(runtime: Runtime, request: httpx.Request, auth: TokenSource | None, *, is_stream: bool = False) -> httpx.Response:
+async def send_once(runtime: Runtime, request: Request, auth: TokenSource | None) -> Response:
     """Makes one attempt. After a 401 it renews the token, and repeats the request once if the token has changed."""
     if auth is None:
-        return await _exchange(runtime, request, stream=is_stream)
+        return await runtime.send(request)
 
-    async def exchange(token: str) -> httpx.Response:
+    async def exchange(token: str) -> Response:
         if token:
             request.headers["authorization"] = f"Bearer {token}"
-        # An empty `Auth` keeps that of the caller's HTTP client from replacing the token.
-        return await _exchange(runtime, request, stream=is_stream, auth=httpx.Auth())
+        return await runtime.send(request)
 
     await auth.renew_if_due()
     sent = auth.token
@@ -96,16 +91,6 @@ async def send_once(runtime: Runtime, request: httpx.Request, auth: TokenSource 
         if auth.token == sent:
             raise
     return await exchange(auth.token)
-
-
-async def _exchange(runtime: Runtime, request: httpx.Request, **options: object) -> httpx.Response:
-    try:
-        response = await runtime.send(request, **options)
-    except (httpx.TransportError, httpx.DecodingError) as cause:
-        raise Unreachable(cause) from cause
-    if not response.is_success:
-        raise refusal(response)
-    return response
 
 
 def _is_about_time(error: Error) -> bool:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from .credentials import read_text
-from .secret import read_endpoint
+from .endpoints import read_endpoint
 
 
 def trusting(ca: str | os.PathLike[str] | None) -> ssl.SSLContext:

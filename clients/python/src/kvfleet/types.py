@@ -66,8 +66,10 @@ class Change:
     #: The revision that the change took.
     revision: int
     time: str
-    #: Of a put: the record as it was written. It may lack a large value that the put left as it was: then that is the value of the put before.
+    #: Of a put: the record as it was written.
     item: Record | None = None
+    #: Whether this is a put whose `item` lacks its value, which is then None. An empty value is ``b""``.
+    value_omitted: bool = False
 
 
 @dataclass(frozen=True)

@@ -21,8 +21,8 @@ import pytest
 import yaml
 
 from harness.group import Group, Kvnode, as_flags
-from harness.programs import ROOT, built
-from kvfleet import Client, Refused
+from harness.programs import ROOT, built, wait_for
+from kvfleet import Client, Error, Refused
 
 TENANTS = ROOT / "clients/conformance/tenants.yaml"
 #: How long a member may take to serve, on a busy machine.
@@ -116,9 +116,10 @@ def alone(
 
 def _risen(member: Member, tenant: str) -> Member:
     """The member, once its group has agreed on its feature level: for a moment after its start it refuses what is new."""
-    with member.client(tenant) as client:
-        client.add("ready", 1)
-        client.delete("ready")
+    # Without retries, the client sends no sequence, which earlier releases reject.
+    with member.client(tenant).repeating(0) as client:
+        wait_for("the first write", lambda: client.add("ready", 1), PATIENCE, retry_on=Error)
+        wait_for("the first deletion", lambda: [client.delete("ready")], PATIENCE, retry_on=Error)
     return member
 
 

@@ -37,20 +37,24 @@ type BatchResult struct {
 
 // Batch applies all operations atomically and in order. If one is rejected, nothing changes, and [Error.Pointer] names it.
 //
-// Options: [WithAckAll], [WithIdempotencyKey].
+// Options: [If], [WithAckAll], [WithIdempotencyKey].
 func (c *Client) Batch(ctx context.Context, ops []Op, opts ...Option) (BatchResult, error) {
-	return c.batch(ctx, map[string]any{"atomic": true}, ops, collect("Batch", opts, requestOptions))
+	return c.batch(ctx, map[string]any{"atomic": true}, ops, collect("Batch", opts, batchOptions, requestOptions))
 }
 
 // BatchEach applies each operation that is not rejected. Check the Code of each result.
 //
-// Options: [WithAckAll], [WithIdempotencyKey].
+// Options: [If], [WithAckAll], [WithIdempotencyKey].
 func (c *Client) BatchEach(ctx context.Context, ops []Op, opts ...Option) (BatchResult, error) {
-	return c.batch(ctx, map[string]any{"atomic": false}, ops, collect("BatchEach", opts, requestOptions))
+	return c.batch(ctx, map[string]any{"atomic": false}, ops, collect("BatchEach", opts, batchOptions, requestOptions))
 }
 
 func (c *Client) batch(ctx context.Context, body map[string]any, ops []Op, o *options) (BatchResult, error) {
 	body["ops"] = o.operations("ops", ops)
+	if len(o.conditions) > 0 {
+		body["if"] = o.conditionBodies(o.conditions)
+	}
+
 	r := newWrite(http.MethodPost, "batch")
 	if err := cmp.Or(o.applyTo(r), r.setJSON(body)); err != nil {
 		return BatchResult{}, err
@@ -68,29 +72,6 @@ type Txn struct {
 	Else []Op
 }
 
-// Condition is a test of any key in a [Txn].
-type Condition struct {
-	key      string
-	revision *uint64
-	exists   *bool
-}
-
-// HasRevision holds if the record has this revision, where 0 means absent.
-func HasRevision(key string, revision uint64) Condition {
-	return Condition{key: key, revision: &revision}
-}
-
-// Exists holds if the record exists.
-func Exists(key string) Condition {
-	exists := true
-	return Condition{key: key, exists: &exists}
-}
-
-// Absent holds if the record does not exist.
-func Absent(key string) Condition {
-	return HasRevision(key, 0)
-}
-
 // TxnResult is the result of [Client.Txn].
 type TxnResult struct {
 	// Succeeded reports that the conditions held, so Then was applied.
@@ -106,12 +87,7 @@ type TxnResult struct {
 // Options: [WithAckAll], [WithIdempotencyKey].
 func (c *Client) Txn(ctx context.Context, txn Txn, opts ...Option) (TxnResult, error) {
 	o := collect("Txn", opts, requestOptions)
-	conditions := make([]condition, len(txn.If))
-	for index, test := range txn.If {
-		o.fail(checkUTF8("the key of a condition", test.key))
-		conditions[index] = condition{Key: &test.key, Revision: test.revision, Exists: test.exists}
-	}
-	body := map[string]any{"if": conditions, "then": o.operations("Then", txn.Then), "else": o.operations("Else", txn.Else)}
+	body := map[string]any{"if": o.conditionBodies(txn.If), "then": o.operations("Then", txn.Then), "else": o.operations("Else", txn.Else)}
 
 	r := newWrite(http.MethodPost, "txn")
 	if err := cmp.Or(o.applyTo(r), r.setJSON(body)); err != nil {

@@ -2,7 +2,11 @@ package kvfleet
 
 import (
 	"context"
+	"errors"
 	"iter"
+	"maps"
+	"net/url"
+	"slices"
 	"time"
 )
 
@@ -25,10 +29,12 @@ type Change struct {
 	Key      string
 	Revision uint64
 	Time     time.Time
-	// Record is the written record of a put. Its Value is nil for a large list or collection.
-	// It may also be nil if the put left a value above 1 KiB unchanged.
+	// Record is the written record of a put. Check ValueOmitted before you use its Value.
 	Record *Record
-	// Resume is the revision to pass to [WithSince], to continue after this change. It is 0 until the initial records are consistent.
+	// ValueOmitted marks a put whose Record.Value is nil, although the record has a value.
+	// That happens for a large list or collection. It may also happen if the put left a value above 1 KiB unchanged.
+	ValueOmitted bool
+	// Resume is the revision to pass to [WithSince], to continue after this change. It is 0 before [ChangeSynced].
 	Resume uint64
 }
 
@@ -48,7 +54,7 @@ func WithExactKey() Option {
 }
 
 // Changes iterates over the changes of the records with a prefix, once each and in order.
-// By default, it starts when the loop starts. It resumes after broken connections.
+// By default, it starts when the loop starts. It resumes after broken connections. For a local copy, use [Client.Mirror].
 //
 // The iteration ends only with an error: that of the context, [ErrClosed], [ErrUnreachable], or a rejection by the server.
 // After [ErrCompacted], the history lacks some changes, so start again with [WithInitial].
@@ -65,17 +71,18 @@ func (c *Client) Changes(ctx context.Context, prefix string, opts ...Option) ite
 			return
 		}
 
-		reader := changeReader{client: c, filter: prefix, isExact: o.exactKey}
-		for changes, err := range reader.batches(ctx, o) {
-			for _, change := range changes {
-				if err = c.interrupted(ctx); err != nil {
-					break
-				}
-				if !yield(change, nil) {
-					return
-				}
+		reader := changeReader{yield: yield, since: o.since}
+		if o.initial {
+			reader.initial = map[string]initialRecord{}
+		}
+
+		failures := outage{client: c, key: prefix}
+		for {
+			err := failures.stream(ctx, reader.nextQuery(prefix, o), reader.handle)
+			if errors.Is(err, errStopped) {
+				return
 			}
-			if err != nil {
+			if err := failures.wait(ctx, err); err != nil {
 				yield(Change{}, err)
 				return
 			}
@@ -83,96 +90,100 @@ func (c *Client) Changes(ctx context.Context, prefix string, opts ...Option) ite
 	}
 }
 
-// changeReader joins a scan and the feed without a gap or a duplicate.
-//
-// It notes the feed's position, scans, and then follows the feed from that position. The scan may already see later writes.
-// The feed repeats those, so the reader drops a change unless it is newer than the scanned record.
+// changeReader joins successive streams without a gap or a duplicate.
 type changeReader struct {
-	feed
-	// scanned has the revisions of the records that were written during the scan. newest is the highest revision that the scan saw.
-	scanned map[string]uint64
-	newest  uint64
+	yield func(Change, error) bool
+	// since is the position of the next stream. It is nil until the first bookmark, unless the caller has set it.
+	since *uint64
+	last  Change
+	// initial has the records that were yielded so far. It is nil without WithInitial, and after ChangeSynced.
+	initial map[string]initialRecord
+	// streams counts the streams that were opened.
+	streams int
 }
 
-// batches yields the pages of the scan, and then the results of the polls. The caller stops at the first error.
-func (r *changeReader) batches(ctx context.Context, o *options) iter.Seq2[[]Change, error] {
-	return func(yield func([]Change, error) bool) {
-		if o.since != nil {
-			r.through = *o.since
-		} else if err := r.seekToPresent(ctx); err != nil {
-			yield(nil, err)
-			return
-		}
-
-		if o.initial && !r.scan(ctx, yield) {
-			return
-		}
-		for yield(r.next(ctx)) {
-		}
-	}
+type initialRecord struct {
+	revision uint64
+	// stream is the last one that had the record.
+	stream int
 }
 
-// scan yields the initial records, and reports whether the iteration continues.
-func (r *changeReader) scan(ctx context.Context, yield func([]Change, error) bool) bool {
-	r.scanned = map[string]uint64{}
-	request := scanRequest(r.filter)
-	if r.isExact {
-		// A key is the first one that has itself as a prefix.
-		request.query.Set("limit", "1")
+func (r *changeReader) nextQuery(filter string, o *options) url.Values {
+	r.streams++
+	query := url.Values{"prefix": {filter}}
+	if o.exactKey {
+		query = url.Values{"key": {filter}}
 	}
 
-	for {
-		var page Page
-		err := r.retry(ctx, func() (err error) {
-			page, err = decodePage(r.client.attempt(ctx, request, stepTimeouts))
+	if r.since != nil {
+		query.Set("since", formatRevision(*r.since))
+	} else if o.initial {
+		query.Set("initial", "true")
+	}
+	return query
+}
+
+func (r *changeReader) handle(e event) error {
+	change := Change{Type: e.Type, Key: e.Key, Revision: e.Revision, Time: e.Time, Record: (*Record)(e.Item), ValueOmitted: e.ValueOmitted}
+	if r.initial != nil {
+		return r.handleInitial(e, change)
+	}
+	if e.Initial {
+		// The feed also has the change itself.
+		return nil
+	}
+
+	r.since = &e.Revision
+	// A stream that resumes between an expiry and the put that replaced the record repeats the expiry.
+	isRepeated := e.Type == r.last.Type && e.Revision == r.last.Revision && e.Key == r.last.Key
+	if e.Type == eventBookmark || isRepeated {
+		return nil
+	}
+	change.Resume = e.Revision
+	return r.emit(change)
+}
+
+// handleInitial handles an event before the first bookmark.
+//
+// A stream that breaks until then starts again with all records. The reader omits those that it has already yielded.
+// At the bookmark, it yields a delete for each record that only an earlier stream had.
+func (r *changeReader) handleInitial(e event, change Change) error {
+	if e.Type == eventBookmark {
+		return r.finishInitial(e.Revision)
+	}
+
+	known, isKnown := r.initial[e.Key]
+	isNew := known.revision != e.Revision
+	if e.isRemoval() {
+		isNew = isKnown
+		delete(r.initial, e.Key)
+	} else {
+		r.initial[e.Key] = initialRecord{revision: e.Revision, stream: r.streams}
+	}
+
+	if !isNew {
+		return nil
+	}
+	return r.emit(change)
+}
+
+func (r *changeReader) finishInitial(revision uint64) error {
+	maps.DeleteFunc(r.initial, func(_ string, record initialRecord) bool { return record.stream == r.streams })
+	for _, key := range slices.Sorted(maps.Keys(r.initial)) {
+		if err := r.emit(Change{Type: ChangeDelete, Key: key, Revision: revision}); err != nil {
 			return err
-		})
-
-		var puts []Change
-		for _, record := range page.Records {
-			if r.isExact && record.Key != r.filter {
-				continue
-			}
-			if record.Revision > r.through {
-				r.scanned[record.Key] = record.Revision
-				r.newest = max(r.newest, record.Revision)
-			}
-			puts = append(puts, Change{Type: ChangePut, Key: record.Key, Revision: record.Revision, Time: record.UpdatedAt, Record: &record})
 		}
-		if !yield(puts, err) {
-			return false
-		}
-
-		if page.Cursor == "" || r.isExact {
-			return yield([]Change{{Type: ChangeSynced, Revision: r.through, Resume: r.resumeAt(r.through)}}, nil)
-		}
-		request.query.Set("cursor", page.Cursor)
 	}
+
+	r.initial = nil
+	r.since = &revision
+	return r.emit(Change{Type: ChangeSynced, Revision: revision, Resume: revision})
 }
 
-func (r *changeReader) next(ctx context.Context) ([]Change, error) {
-	changes, err := r.poll(ctx)
-
-	var fresh []Change
-	for _, change := range changes {
-		// An expiry may share the revision of the record that it removes.
-		scanned := r.scanned[change.Key]
-		if change.Revision > scanned || (change.Revision == scanned && change.Type != ChangePut) {
-			change.Resume = r.resumeAt(change.Revision)
-			fresh = append(fresh, change)
-		}
+func (r *changeReader) emit(change Change) error {
+	r.last = change
+	if !r.yield(change, nil) {
+		return errStopped
 	}
-
-	if r.through >= r.newest {
-		r.scanned = nil
-	}
-	return fresh, err
-}
-
-// resumeAt returns 0 while a new feed from this revision would repeat changes that the scan has covered.
-func (r *changeReader) resumeAt(revision uint64) uint64 {
-	if revision < r.newest {
-		return 0
-	}
-	return revision
+	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,25 +18,30 @@ import (
 type Client struct {
 	config      config
 	credentials *credentials
+	slots       slotPool
+	lockQueues  lockQueues
 
 	// closed is cancelled by Close.
 	closed context.Context
 	close  context.CancelFunc
 	// mu orders the start of a task before Close.
 	mu sync.RWMutex
-	// tasks counts the requests in flight and the renewals of locks.
+	// tasks counts the goroutines of locks and mirrors.
 	tasks sync.WaitGroup
 }
 
 type config struct {
-	endpoint           string
+	endpoints          []string
 	secretDir          string
 	token              string
 	tokenFile          string
 	ca                 []byte
 	caFile             string
 	retryWindow        time.Duration
+	timeout            time.Duration
 	unreachableTimeout time.Duration
+	logger             *slog.Logger
+	wrapTransport      func(*http.Transport) http.RoundTripper
 }
 
 // A ClientOption configures a [Client]. It overrides the setting of the Secret or the environment.
@@ -69,13 +76,27 @@ func WithCAFile(path string) ClientOption {
 	return func(c *config) { c.caFile = path }
 }
 
-// WithRetries retries a failed call for up to this time, where that is safe. By default, only watches, feeds and locks retry.
-//
-// Reads are always retried. Creates, updates, patches, counter and list operations, batches and transactions get an idempotency key,
-// so the server applies them once. Puts and deletes are retried only if they certainly had no effect.
-// An attempt times out one second after the window.
+// WithRetries sets for how long a failed call is retried. The default is 30 seconds, and 0 disables retries.
+// The server applies a retried write once, and returns its first result. Watches, feeds, mirrors and locks always retry.
 func WithRetries(window time.Duration) ClientOption {
 	return func(c *config) { c.retryWindow = window }
+}
+
+// WithTimeout sets for how long the server may work on one attempt. The default is 5 seconds, and the maximum is set by the cluster.
+// The client abandons an attempt that makes no progress for one second longer.
+func WithTimeout(timeout time.Duration) ClientOption {
+	return func(c *config) { c.timeout = timeout }
+}
+
+// WithLogger sets the logger for failures that no call returns, such as those of a lock's renewal. The default is [slog.Default].
+func WithLogger(logger *slog.Logger) ClientOption {
+	return func(c *config) { c.logger = logger }
+}
+
+// WithTransport lets wrap adjust or wrap each transport that the client creates, for example to set a dialer or to trace requests.
+// The result must send every request through base, and keep the request's context.
+func WithTransport(wrap func(base *http.Transport) http.RoundTripper) ClientOption {
+	return func(c *config) { c.wrapTransport = wrap }
 }
 
 // WithUnreachableTimeout sets for how long watches, feeds and waits for a lock tolerate failures, before they return [ErrUnreachable].
@@ -86,7 +107,12 @@ func WithUnreachableTimeout(timeout time.Duration) ClientOption {
 
 // New returns a client for an endpoint such as https://prod.storage.svc:8080/api/v1/tenants/acme. It does not connect yet.
 func New(endpoint string, opts ...ClientOption) (*Client, error) {
-	return newClient(config{endpoint: endpoint}, opts)
+	return FromEndpoints([]string{endpoint}, opts...)
+}
+
+// FromEndpoints is like [New] for the endpoints of one tenant on several members. The client uses one until it fails, and then the next.
+func FromEndpoints(endpoints []string, opts ...ClientOption) (*Client, error) {
+	return newClient(config{endpoints: endpoints}, opts)
 }
 
 // FromSecret returns a client for the credentials Secret that is mounted at dir.
@@ -96,18 +122,20 @@ func FromSecret(dir string, opts ...ClientOption) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("kvfleet: read the mounted Secret: %w", err)
 	}
-	return newClient(config{endpoint: endpoint, secretDir: cmp.Or(dir, "."), tokenFile: filepath.Join(dir, "token")}, opts)
+	return newClient(config{endpoints: []string{endpoint}, secretDir: cmp.Or(dir, "."), tokenFile: filepath.Join(dir, "token")}, opts)
 }
 
 // FromEnv returns a client for KVFLEET_TLS_ENDPOINT (or else KVFLEET_ENDPOINT) and KVFLEET_TOKEN (or else KVFLEET_TOKEN_FILE).
-// The optional KVFLEET_CA is a path or PEM text.
+// Commas separate several endpoints. The optional KVFLEET_CA is a path or PEM text.
 func FromEnv(opts ...ClientOption) (*Client, error) {
 	variable := func(name string) string { return strings.TrimSpace(os.Getenv("KVFLEET_" + name)) }
 
-	base := config{endpoint: cmp.Or(variable("TLS_ENDPOINT"), variable("ENDPOINT")), token: variable("TOKEN")}
-	if base.endpoint == "" {
+	endpoints := cmp.Or(variable("TLS_ENDPOINT"), variable("ENDPOINT"))
+	if endpoints == "" {
 		return nil, errors.New("kvfleet: set KVFLEET_ENDPOINT to the endpoint in the Tenant's Secret")
 	}
+
+	base := config{endpoints: strings.Split(endpoints, ","), token: variable("TOKEN")}
 	if base.token == "" {
 		base.tokenFile = variable("TOKEN_FILE")
 	}
@@ -121,9 +149,14 @@ func FromEnv(opts ...ClientOption) (*Client, error) {
 }
 
 func newClient(settings config, opts []ClientOption) (*Client, error) {
+	settings.retryWindow = 30 * time.Second
 	settings.unreachableTimeout = 30 * time.Second
+	settings.wrapTransport = func(base *http.Transport) http.RoundTripper { return base }
 	for _, apply := range opts {
 		apply(&settings)
+	}
+	if settings.timeout < 0 {
+		return nil, invalid("WithTimeout is %v: use a positive duration", settings.timeout)
 	}
 
 	loaded, err := loadCredentials(settings)
@@ -132,10 +165,12 @@ func newClient(settings config, opts []ClientOption) (*Client, error) {
 	}
 
 	closed, cancel := context.WithCancel(context.Background())
-	return &Client{config: settings, credentials: loaded, closed: closed, close: cancel}, nil
+	client := &Client{config: settings, credentials: loaded, closed: closed, close: cancel}
+	client.lockQueues.byKey = map[string]*lockQueue{}
+	return client, nil
 }
 
-// Close ends all calls, watches and feeds with [ErrClosed], closes the connections, and waits for the client's goroutines.
+// Close ends all calls, watches, feeds and mirrors with [ErrClosed], closes the connections, and waits for the client's goroutines.
 //
 // A lock that is still held is lost. Its record stays until it expires, because its holder may still be working.
 // Close may be called several times, and always returns nil.
@@ -149,23 +184,20 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// startTask registers work that Close waits for. The returned context ends with ctx or with the client.
-// The caller must call finish, unless there is an error.
-func (c *Client) startTask(ctx context.Context) (taskCtx context.Context, finish func(), err error) {
+// startTask runs work in a goroutine that Close waits for. It fails if the client is closed.
+func (c *Client) startTask(work func()) error {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	if err := c.interrupted(ctx); err != nil {
-		return nil, nil, err
+	if c.closed.Err() != nil {
+		return causedBy(ErrClosed)
 	}
 
-	c.tasks.Add(1)
-	taskCtx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(c.closed, cancel)
-	return taskCtx, func() {
-		stop()
-		cancel()
-		c.tasks.Done()
-	}, nil
+	c.tasks.Go(work)
+	return nil
+}
+
+func (c *Client) warn(ctx context.Context, message, key string, err error) {
+	cmp.Or(c.config.logger, slog.Default()).WarnContext(ctx, "kvfleet: "+message, "key", key, "error", err)
 }
 
 // interruption returns the reason why a call must end now, or nil. It matches both the context's error and its cause.

@@ -2,14 +2,11 @@ package kvfleet
 
 import (
 	"bytes"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,26 +16,12 @@ import (
 	"unicode/utf8"
 )
 
-const (
-	tenantsPath    = "/api/v1/tenants/"
-	reloadInterval = time.Second
-	connectTimeout = 2 * time.Second
-)
-
-// connection is the endpoint, token and CA at one moment.
-type connection struct {
-	// origin is the scheme, host and port.
-	origin string
-	token  string
-	// transport trusts one version of the CA.
-	transport *http.Transport
-}
+const reloadInterval = time.Second
 
 // credentials follows the files of a client.
 type credentials struct {
-	// apiPath ends with /api/v1. It and the tenant never change.
-	apiPath string
-	tenant  string
+	tenant        string
+	wrapTransport func(*http.Transport) http.RoundTripper
 
 	secretDir string
 	tokenFile string
@@ -47,13 +30,14 @@ type credentials struct {
 	caIsOptional bool
 
 	mu       sync.Mutex
+	apiURLs  []string
 	current  connection
 	ca       string
 	loadedAt time.Time
 }
 
 func loadCredentials(settings config) (*credentials, error) {
-	endpoint, err := parseEndpoint(settings.endpoint)
+	apiURLs, tenant, err := parseEndpoints(settings.endpoints)
 	if err != nil {
 		return nil, err
 	}
@@ -61,16 +45,17 @@ func loadCredentials(settings config) (*credentials, error) {
 		return nil, invalid("the path of the token file is a token: pass it with WithToken or in KVFLEET_TOKEN")
 	}
 
-	prefix, tenant, _ := strings.Cut(endpoint.EscapedPath(), tenantsPath)
 	c := &credentials{
-		apiPath:   prefix + "/api/v1",
-		tenant:    tenant,
-		secretDir: settings.secretDir,
-		tokenFile: settings.tokenFile,
-		caFile:    settings.caFile,
-		current:   connection{origin: origin(endpoint), transport: newTransport(nil)},
-		loadedAt:  time.Now(),
+		tenant:        tenant,
+		wrapTransport: settings.wrapTransport,
+		secretDir:     settings.secretDir,
+		tokenFile:     settings.tokenFile,
+		caFile:        settings.caFile,
+		apiURLs:       apiURLs,
+		current:       connection{apiURL: apiURLs[0]},
+		loadedAt:      time.Now(),
 	}
+	c.createPools(nil)
 	if c.secretDir != "" && c.caFile == "" && settings.ca == nil {
 		c.caFile = filepath.Join(c.secretDir, "ca.crt")
 		c.caIsOptional = true
@@ -99,7 +84,7 @@ func loadCredentials(settings config) (*credentials, error) {
 	} else if settings.ca != nil {
 		err = c.setCA(string(settings.ca))
 	}
-	if err != nil && endpoint.Scheme == "https" {
+	if err != nil && strings.HasPrefix(apiURLs[0], "https:") {
 		return nil, fmt.Errorf("kvfleet: load the CA: %w", err)
 	}
 	return c, nil
@@ -122,28 +107,24 @@ func (c *credentials) get(maxAge time.Duration) connection {
 		_ = c.loadCA()
 	}
 	if c.secretDir != "" {
-		_ = c.loadOrigin()
+		_ = c.loadEndpoint()
 	}
 	return c.current
 }
 
-func (c *credentials) closeConnections() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.current.transport.CloseIdleConnections()
-}
-
-func (c *credentials) loadOrigin() error {
+// loadEndpoint follows a change of the Secret's address. The client keeps its tenant.
+func (c *credentials) loadEndpoint() error {
 	text, err := readEndpoint(c.secretDir)
 	if err != nil {
 		return err
 	}
 
-	endpoint, err := parseEndpoint(text)
+	apiURLs, _, err := parseEndpoints([]string{text})
 	if err != nil {
 		return err
 	}
-	c.current.origin = origin(endpoint)
+	c.apiURLs = apiURLs
+	c.current.apiURL = apiURLs[0]
 	return nil
 }
 
@@ -199,46 +180,14 @@ func (c *credentials) setCA(text string) error {
 	return nil
 }
 
-// trust replaces the transport if the CA has changed. The old one closes each connection when its request ends.
+// trust replaces the pools if the CA has changed. The old ones close each connection when its request ends.
 func (c *credentials) trust(ca string, roots *x509.CertPool) {
 	if ca == c.ca {
 		return
 	}
 	c.ca = ca
-	c.current.transport.CloseIdleConnections()
-	c.current.transport = newTransport(roots)
-}
-
-// newTransport uses only HTTP/1.1, so that a Service spreads the requests over its members.
-func newTransport(roots *x509.CertPool) *http.Transport {
-	return &http.Transport{
-		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,
-		TLSClientConfig:     &tls.Config{RootCAs: roots},
-		TLSHandshakeTimeout: 10 * time.Second,
-		MaxIdleConnsPerHost: 100,
-		// A member closes an idle connection after 75 s. A write that races with that has an unknown outcome.
-		IdleConnTimeout: time.Minute,
-	}
-}
-
-func parseEndpoint(text string) (*url.URL, error) {
-	text = strings.TrimRight(strings.TrimSpace(text), "/")
-	if strings.HasPrefix(text, "eyJ") {
-		return nil, invalid("the endpoint is a token: pass the tenant's URL")
-	}
-
-	endpoint, err := url.Parse(text)
-	if err == nil && (endpoint.Scheme == "http" || endpoint.Scheme == "https") && endpoint.Host != "" && endpoint.RawQuery == "" {
-		if _, tenant, _ := strings.Cut(endpoint.Path, tenantsPath); tenant != "" && !strings.Contains(tenant, "/") {
-			return endpoint, nil
-		}
-	}
-	return nil, invalid("the endpoint %q is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme", text)
-}
-
-func origin(endpoint *url.URL) string {
-	return endpoint.Scheme + "://" + endpoint.Host
+	c.current.closeIdle()
+	c.createPools(roots)
 }
 
 // readEndpoint prefers TLS. Only the absence of its file selects plain HTTP, never a failure to read it.

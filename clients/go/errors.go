@@ -24,10 +24,16 @@ const (
 	ErrCompacted          Code = "revision-compacted"
 )
 
+const (
+	errKeyQuota     Code = "key-count-exceeded"
+	errStorageQuota Code = "storage-quota-exceeded"
+	errNoLeader     Code = "no-leader"
+)
+
 var (
 	// ErrInvalidArgument means that the client rejected an argument, and sent nothing.
 	ErrInvalidArgument = errors.New("kvfleet: invalid argument")
-	// ErrUnreachable means that a connection failed or timed out, or that the server stayed unavailable for a watch, feed or lock.
+	// ErrUnreachable means that a connection failed or timed out, or that the server stayed unavailable for a watch, feed, mirror or lock.
 	ErrUnreachable = errors.New("the server is unreachable")
 	// ErrUnexpectedResponse means that the response is not from kvfleet, or that a proxy changed it.
 	ErrUnexpectedResponse = errors.New("unexpected response")
@@ -65,6 +71,8 @@ type Error struct {
 	TraceID string `json:"trace_id"`
 
 	cause error
+	// endsStream is set if the error is the last event of a stream.
+	endsStream bool
 }
 
 func (e *Error) Error() string {
@@ -118,7 +126,7 @@ func causedBy(cause error) *Error {
 func (r *response) unexpected(reason string) *Error {
 	err := causedBy(fmt.Errorf("%w %d: %s", ErrUnexpectedResponse, r.status, reason))
 	err.Status = r.status
-	err.Retryable = r.status >= 500
+	err.Retryable = r.status >= 500 || r.status == http.StatusTooManyRequests
 	err.OutcomeUnknown = r.isWrite && (r.status < 400 || r.status >= 500)
 	return err
 }

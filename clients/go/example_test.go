@@ -6,14 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"time"
 
 	kvfleet "kvfleet.invalid/kvfleet.git/clients/go"
 )
 
 // connect returns a client for KVFLEET_ENDPOINT and KVFLEET_TOKEN. The examples expect an empty tenant, such as that of `kvnode --dev`.
 func connect() *kvfleet.Client {
-	client, err := kvfleet.FromEnv(kvfleet.WithRetries(time.Minute))
+	client, err := kvfleet.FromEnv()
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -137,7 +136,10 @@ func ExampleClient_RunLocked() {
 	err := client.RunLocked(context.Background(), "leader", func(ctx context.Context, fence uint64) error {
 		_, err := client.TryLock(ctx, "leader")
 		fmt.Println(err)
-		return nil
+
+		// The store applies this write only while the lock is held.
+		_, err = client.Batch(ctx, []kvfleet.Op{kvfleet.OpAdd("reports", 1)}, kvfleet.If(kvfleet.LockHeld(ctx)))
+		return err
 	}, kvfleet.WithHolder("pod-1"))
 	if err != nil {
 		log.Fatal(err)

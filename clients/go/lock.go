@@ -17,15 +17,15 @@ var (
 )
 
 // Lock is a held lock. It renews its record after each third of the TTL, until it is released or lost. It is safe for concurrent use.
-// Each holder and each waiter uses one of the tenant's open feeds.
 //
-// A process can pause between any check and its next action. A resource that needs mutual exclusion must check [Lock.Fence].
+// A process can pause between any check and its next action. So guard writes to the store with [Lock.Condition],
+// and let any other resource check [Lock.Fence].
 type Lock struct {
 	claim  *claim
 	fence  uint64
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	// stopped is closed when the lock's goroutines have ended.
+	// stopped is closed when the renewals have ended.
 	stopped chan struct{}
 
 	mu       sync.Mutex
@@ -43,28 +43,21 @@ func (c *claim) hold(ctx context.Context, fence, revision uint64, sent time.Time
 	if err := c.client.interrupted(ctx); err != nil {
 		return nil, err
 	}
-	_, finish, err := c.client.startTask(context.Background())
-	if err != nil {
-		return nil, err
-	}
 
 	l := &Lock{claim: c, fence: fence, stopped: make(chan struct{}), revision: revision, deadline: sent.Add(c.validity())}
 	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	l.timer = time.AfterFunc(time.Until(l.deadline), func() { l.Held() })
 
-	go func() {
-		defer finish()
+	err := c.client.startTask(func() {
 		defer close(l.stopped)
 		defer l.timer.Stop()
-
-		observed := make(chan struct{})
-		go func() {
-			defer close(observed)
-			l.lose(l.observe())
-		}()
-		l.lose(l.keepRenewing(revision, sent))
-		<-observed
-	}()
+		// If the lock has already ended, its first cause stays.
+		l.cancel(fmt.Errorf("%w: %w", ErrLockLost, l.keepRenewing(revision, sent)))
+	})
+	if err != nil {
+		l.timer.Stop()
+		return nil, err
+	}
 	return l, nil
 }
 
@@ -72,10 +65,13 @@ func (c *claim) hold(ctx context.Context, fence, revision uint64, sent time.Time
 // Send it with every write to a protected resource. That resource must reject a number below the highest one that it has seen.
 func (l *Lock) Fence() uint64 { return l.fence }
 
+// Condition holds while the record of this acquisition exists. With it, the store rejects the batch or transaction of a former holder.
+func (l *Lock) Condition() Condition { return HasCreateRevision(l.claim.key, l.fence) }
+
 // Context returns a context that is cancelled when the lock ends. Its [context.Cause] matches [ErrLockLost] or [ErrLockReleased].
 //
 // The lock is lost when 80% of the TTL have passed since the last successful write was sent.
-// It is also lost when its record is removed or replaced, and when the client is closed.
+// It is also lost when a renewal finds its record removed or replaced, and when the client is closed.
 func (l *Lock) Context() context.Context { return l.ctx }
 
 // Held reports whether the lock is still held. It reads the clock, so it is correct immediately after a pause of the process.
@@ -100,9 +96,17 @@ func (l *Lock) checkDeadline() bool {
 
 // Release ends the lock, and deletes its record unless that has another holder. It may be called several times, also after a loss.
 //
-// It keeps trying for up to 750 ms after ctx has ended, so that a program that shuts down hands over its lock.
-// After an error, the record expires with its TTL.
+// It waits for up to 750 ms after ctx has ended, so that a program that shuts down hands over its lock.
+// After that, the client keeps trying in the background. If it fails, the record expires with its TTL.
 func (l *Lock) Release(ctx context.Context) error {
+	if err := l.release(ctx); !errors.Is(err, errNotOwner) {
+		return err
+	}
+	return nil
+}
+
+// release fails with errNotOwner if the record was removed or replaced before it could expire.
+func (l *Lock) release(ctx context.Context) error {
 	if l.Held() {
 		l.cancel(ErrLockReleased)
 	}
@@ -110,62 +114,37 @@ func (l *Lock) Release(ctx context.Context) error {
 
 	l.mu.Lock()
 	revision := l.revision
+	deadline := l.deadline
 	isRemoved := l.isRemoved
 	l.mu.Unlock()
 	if isRemoved {
 		return nil
 	}
 
-	// After one TTL, the record has expired anyway.
-	removeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.claim.ttl)
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() {
-		select {
-		case <-time.After(releaseGrace):
-			cancel()
-		case <-removeCtx.Done():
-		}
-	})
-	defer stop()
-	if err := l.claim.remove(removeCtx, revision); err != nil {
+	err := l.claim.remove(ctx, revision)
+	if err != nil && !errors.Is(err, errNotOwner) {
 		return err
 	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isRemoved = true
-	return nil
-}
-
-// lose ends the lock. If it has already ended, its first cause stays.
-func (l *Lock) lose(reason error) {
-	l.cancel(fmt.Errorf("%w: %w", ErrLockLost, reason))
-}
-
-// observe follows the key until the lock ends, and returns the reason. It notices a removal sooner than the next renewal does.
-func (l *Lock) observe() error {
-	w := l.claim.client.newWatcher(l.claim.key)
-	for {
-		state, err := w.next(l.ctx)
-		if err == nil {
-			if err := l.claim.checkOwner(state); err != nil {
-				return err
-			}
-			continue
-		}
-
-		// The renewals keep the lock safe without the feed.
-		if err := l.claim.client.sleep(l.ctx, l.claim.ttl/3); err != nil {
-			return err
-		}
+	if time.Now().After(deadline) {
+		return nil
 	}
+	return err
 }
 
 // keepRenewing renews the record until the lock ends, and returns the reason.
 func (l *Lock) keepRenewing(revision uint64, sent time.Time) error {
 	client := l.claim.client
-	// A hanging request leaves time for two more attempts.
-	limits := timeouts{client: l.claim.ttl / 5}
+	// A request that hangs for a fifth of the TTL leaves time for two more attempts.
+	margin := min(l.claim.ttl/15, roundTripMargin)
+	limits := client.timeouts().atMost(l.claim.ttl/5-margin, margin)
+	send := func(r *request) (*response, error) {
+		r.isRenewal = true
+		return client.attempt(l.ctx, r, limits)
+	}
 
 	var delays backoff
 	delay := time.Until(sent.Add(l.claim.ttl / 3))
@@ -177,32 +156,27 @@ func (l *Lock) keepRenewing(revision uint64, sent time.Time) error {
 			return context.Cause(l.ctx)
 		}
 
-		sent = time.Now()
-		written, err := l.claim.write(l.ctx, revision, limits)
+		// An earlier attempt may have been applied. The read does not extend the deadline: only the next successful write does.
+		var err error
+		if revision == 0 {
+			revision, err = l.claim.readRevision(send)
+		}
 		if err == nil {
-			revision = written
+			sent = time.Now()
+			revision, err = l.claim.renew(revision, send)
+		}
+
+		switch {
+		case err == nil:
 			l.extend(revision, sent)
 			delays = backoff{}
 			delay = time.Until(sent.Add(l.claim.ttl / 3))
-			continue
-		}
-
-		l.noteFailure(err)
-		delay = min(delays.next(err), l.claim.ttl/10)
-		if !errors.Is(err, ErrPreconditionFailed) && !errors.Is(err, ErrOutcomeUnknown) {
-			continue
-		}
-
-		// An earlier attempt may have been applied. That does not extend the deadline: only the next successful write does.
-		state, _, err := client.readState(l.ctx, l.claim.key, limits)
-		if err != nil {
-			l.noteFailure(err)
-			continue
-		}
-		if err := l.claim.checkOwner(state); err != nil {
+		case errors.Is(err, errNotOwner), client.interruption(l.ctx) != nil:
 			return err
+		default:
+			l.noteFailure(err)
+			delay = min(delays.next(err), l.claim.ttl/10)
 		}
-		revision = state.Revision
 	}
 }
 
@@ -218,8 +192,14 @@ func (l *Lock) extend(revision uint64, sent time.Time) {
 	}
 }
 
+// noteFailure logs the first failure after a success.
 func (l *Lock) noteFailure(err error) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
+	isFirst := l.lastFailure == nil
 	l.lastFailure = err
+	l.mu.Unlock()
+
+	if isFirst {
+		l.claim.client.warn(l.ctx, "retrying the renewal of a lock", l.claim.key, err)
+	}
 }

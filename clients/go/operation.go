@@ -33,12 +33,6 @@ type operation struct {
 	Timestamp   *int64            `json:"timestamp,omitzero"`
 }
 
-type condition struct {
-	Key      *string `json:"key,omitzero"`
-	Revision *uint64 `json:"revision,omitzero"`
-	Exists   *bool   `json:"exists,omitzero"`
-}
-
 // OpPut writes a record, like [Client.Put].
 func OpPut(key string, value Value, opts ...Option) Op {
 	o := collect("OpPut", opts, conditionOptions, recordOptions)

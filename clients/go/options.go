@@ -21,6 +21,7 @@ type Option struct {
 var (
 	conditionOptions = []string{"IfRevision", "IfExists", "IfAbsent", "WithTimestamp"}
 	requestOptions   = []string{"WithAckAll", "WithIdempotencyKey"}
+	batchOptions     = []string{"If"}
 	recordOptions    = []string{"WithTTL", "WithMeta", "WithContentType", "WithKind"}
 	counterOptions   = []string{"WithTTL", "WithMin", "WithMax"}
 	pushOptions      = []string{"WithTTL", "AtHead"}
@@ -52,6 +53,7 @@ type options struct {
 	initial        bool
 	exactKey       bool
 	holder         *string
+	conditions     []Condition
 }
 
 // collect applies the options of a call. Its error is in options.err.
@@ -161,7 +163,7 @@ func WithTimestamp(timestamp time.Time) Option {
 func WithAckAll() Option { return parameter("WithAckAll", "ack", "all") }
 
 // WithIdempotencyKey applies a write at most once, also across restarts of the program. A repeated call returns the first result.
-// The key has 1 to 255 visible ASCII characters. Puts and deletes do not accept it: use a batch instead.
+// The key has 1 to 255 visible ASCII characters.
 func WithIdempotencyKey(key string) Option {
 	return Option{"WithIdempotencyKey", func(o *options) {
 		if key == "" || len(key) > 255 || strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' }) {

@@ -63,7 +63,7 @@ func (c *Client) Patch(ctx context.Context, key string, opts ...Option) (PatchRe
 
 // Update replaces the value of an existing record, or fails with [ErrNotFound]. The record keeps its kind, metadata and expiry.
 //
-// Options: those of [Client.Put], and [WithIdempotencyKey].
+// Options: those of [Client.Put].
 func (c *Client) Update(ctx context.Context, key string, value Value, opts ...Option) (PatchResult, error) {
 	o := collect("Update", opts, conditionOptions, recordOptions, requestOptions)
 	o.fail(value.err)

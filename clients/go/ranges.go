@@ -24,13 +24,12 @@ type RangeResult struct {
 }
 
 // DeleteRange atomically deletes all records with a prefix. An empty prefix needs [WithAllKeys].
-// It is not retried after an unknown outcome, because that would also delete later writes.
 //
-// Options: [WithDryRun], [WithAllKeys], [WithAckAll].
+// Options: [WithDryRun], [WithAllKeys], [WithAckAll], [WithIdempotencyKey].
 func (c *Client) DeleteRange(ctx context.Context, prefix string, opts ...Option) (RangeResult, error) {
 	r := newWrite(http.MethodDelete, "keys")
 	r.query.Set("prefix", prefix)
-	if err := collect("DeleteRange", opts, []string{"WithDryRun", "WithAllKeys", "WithAckAll"}).applyTo(r); err != nil {
+	if err := collect("DeleteRange", opts, []string{"WithDryRun", "WithAllKeys"}, requestOptions).applyTo(r); err != nil {
 		return RangeResult{}, err
 	}
 	r.isWrite = !r.query.Has("dry_run")

@@ -53,7 +53,8 @@ func (c *Client) Get(ctx context.Context, key string, opts ...Option) (Item, err
 
 // Put writes a record. It replaces any existing one, including its metadata and expiry.
 //
-// Options: [WithTTL], [WithMeta], [WithContentType], [WithKind], [IfRevision], [IfAbsent], [IfExists], [WithTimestamp], [WithAckAll].
+// Options: [WithTTL], [WithMeta], [WithContentType], [WithKind], [IfRevision], [IfAbsent], [IfExists], [WithTimestamp], [WithAckAll],
+// [WithIdempotencyKey].
 func (c *Client) Put(ctx context.Context, key string, value Value, opts ...Option) (WriteResult, error) {
 	r, err := putRequest(key, value, opts...)
 	if err != nil {
@@ -63,7 +64,7 @@ func (c *Client) Put(ctx context.Context, key string, value Value, opts ...Optio
 }
 
 func putRequest(key string, value Value, opts ...Option) (*request, error) {
-	o := collect("Put", opts, conditionOptions, recordOptions, []string{"WithAckAll"})
+	o := collect("Put", opts, conditionOptions, recordOptions, requestOptions)
 	o.fail(value.err)
 	o.contentType = cmp.Or(o.contentType, value.mediaType())
 
@@ -72,7 +73,7 @@ func putRequest(key string, value Value, opts ...Option) (*request, error) {
 	return r, o.applyRecordTo(r)
 }
 
-// Create writes a record that must not exist, or fails with [ErrExists]. Unlike a put with [IfAbsent], it is always safe to retry.
+// Create writes a record that must not exist, or fails with [ErrExists].
 //
 // Options: [WithTTL], [WithMeta], [WithContentType], [WithKind], [WithTimestamp], [WithAckAll], [WithIdempotencyKey].
 func (c *Client) Create(ctx context.Context, key string, value Value, opts ...Option) (WriteResult, error) {
@@ -90,10 +91,10 @@ func (c *Client) Create(ctx context.Context, key string, value Value, opts ...Op
 
 // Delete deletes a record, and reports whether it existed.
 //
-// Options: [IfRevision], [IfAbsent], [IfExists], [WithTimestamp], [WithAckAll].
+// Options: [IfRevision], [IfAbsent], [IfExists], [WithTimestamp], [WithAckAll], [WithIdempotencyKey].
 func (c *Client) Delete(ctx context.Context, key string, opts ...Option) (existed bool, err error) {
 	r := newWrite(http.MethodDelete, "keys").withKey(key)
-	if err := collect("Delete", opts, conditionOptions, []string{"WithAckAll"}).applyTo(r); err != nil {
+	if err := collect("Delete", opts, conditionOptions, requestOptions).applyTo(r); err != nil {
 		return false, err
 	}
 

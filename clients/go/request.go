@@ -2,25 +2,19 @@ package kvfleet
 
 import (
 	"bytes"
-	"context"
-	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
 	"regexp"
 	"strconv"
-	"strings"
-	"sync/atomic"
 	"time"
 )
 
 const (
 	timeoutHeader     = "KV-Timeout"
 	idempotencyHeader = "Idempotency-Key"
+	sequenceHeader    = "KV-Sequence"
 	jsonType          = "application/json"
 )
 
@@ -35,6 +29,10 @@ type request struct {
 	header   http.Header
 	body     []byte
 	isWrite  bool
+	// isRenewal selects the connections that are reserved for keeping locks.
+	isRenewal bool
+	// isStream leaves the body of a successful response unread.
+	isStream bool
 	// ignoresTimeout is set once the cluster has rejected KV-Timeout as too long. The cluster's own limit is then shorter.
 	ignoresTimeout bool
 	// mayBeApplied is set once a copy of this write was sent whose outcome is unknown.
@@ -46,13 +44,8 @@ type response struct {
 	header  http.Header
 	body    []byte
 	isWrite bool
-}
-
-// timeouts bound one attempt.
-type timeouts struct {
-	// server is sent as KV-Timeout, unless it is 0.
-	server time.Duration
-	client time.Duration
+	// stream replaces body for a request with isStream. The caller must close it.
+	stream *exchange
 }
 
 func newRead(method, resource string) *request {
@@ -86,111 +79,6 @@ func encodeJSON(value any) ([]byte, error) {
 		return nil, invalid("%w", err)
 	}
 	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), nil
-}
-
-// attempt sends a request. It repeats the request only if the server did not process it, and the client has corrected the cause.
-func (c *Client) attempt(ctx context.Context, r *request, limits timeouts) (*response, error) {
-	used := c.credentials.get(reloadInterval)
-	resp, err := c.roundTrip(ctx, used, r, limits)
-
-	var untrusted *tls.CertificateVerificationError
-	if details(err).Status == http.StatusUnauthorized || (errors.As(err, &untrusted) && !details(err).OutcomeUnknown) {
-		if reloaded := c.credentials.get(0); reloaded != used {
-			used = reloaded
-			resp, err = c.roundTrip(ctx, used, r, limits)
-		}
-	}
-
-	if rejectsTimeout(err) {
-		r.ignoresTimeout = true
-		return c.roundTrip(ctx, used, r, limits)
-	}
-	return resp, err
-}
-
-func rejectsTimeout(err error) bool {
-	return errors.Is(err, Code("invalid-parameter")) && strings.EqualFold(details(err).Pointer, timeoutHeader)
-}
-
-func (c *Client) roundTrip(ctx context.Context, via connection, r *request, limits timeouts) (*response, error) {
-	taskCtx, finish, err := c.startTask(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer finish()
-
-	// A request that never got a connection had no effect. The type of the error does not prove that, because net/http may resend a request.
-	var connections atomic.Int32
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connections.Add(1) }}
-	attemptCtx, cancel := context.WithTimeout(httptrace.WithClientTrace(taskCtx, trace), limits.client)
-	defer cancel()
-
-	outgoing, err := http.NewRequestWithContext(attemptCtx, r.method, c.url(via, r), bytes.NewReader(r.body))
-	if err != nil {
-		return nil, invalid("%w", err)
-	}
-	outgoing.Header = r.header.Clone()
-	outgoing.Header.Set("Authorization", "Bearer "+via.token)
-	if limits.server > 0 && !r.ignoresTimeout {
-		outgoing.Header.Set(timeoutHeader, formatDuration(limits.server))
-	}
-
-	resp, err := exchange(via.transport, outgoing)
-	// If a reused connection breaks, net/http resends a write that has an idempotency key. It resends other writes only if it sent nothing.
-	if connections.Load() > 1 && r.header.Get(idempotencyHeader) != "" {
-		r.mayBeApplied = true
-	}
-	if err != nil {
-		failure := c.connectionFailure(ctx, attemptCtx, err)
-		failure.OutcomeUnknown = r.isWrite && connections.Load() > 0
-		return nil, failure
-	}
-
-	resp.isWrite = r.isWrite
-	if resp.status >= 300 {
-		return nil, resp.rejection()
-	}
-	return resp, nil
-}
-
-func (c *Client) url(via connection, r *request) string {
-	path := r.resource
-	if !strings.HasPrefix(path, "/") {
-		path = "/tenants/" + c.credentials.tenant + "/" + path
-	}
-	if len(r.query) > 0 {
-		path += "?" + r.query.Encode()
-	}
-	return via.origin + c.credentials.apiPath + path
-}
-
-// exchange follows no redirect, which could turn a write into a read.
-func exchange(transport *http.Transport, outgoing *http.Request) (*response, error) {
-	incoming, err := transport.RoundTrip(outgoing)
-	if err != nil {
-		return nil, err
-	}
-	defer incoming.Body.Close()
-
-	body, err := io.ReadAll(incoming.Body)
-	return &response{status: incoming.StatusCode, header: incoming.Header, body: body}, err
-}
-
-func (c *Client) connectionFailure(ctx, attemptCtx context.Context, err error) *Error {
-	if reason := c.interruption(ctx); reason != nil {
-		return causedBy(reason)
-	}
-
-	// The client's own timeouts must not look like the end of the caller's context.
-	if attemptCtx.Err() != nil {
-		err = errors.New("the request timed out")
-	} else if errors.Is(err, context.DeadlineExceeded) {
-		err = errors.New(err.Error())
-	}
-
-	failure := causedBy(fmt.Errorf("%w: %w", ErrUnreachable, err))
-	failure.Retryable = true
-	return failure
 }
 
 func (r *response) decode(target any) error {

@@ -2,7 +2,6 @@ package kvfleet
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,11 +12,6 @@ import (
 const (
 	firstDelay = 50 * time.Millisecond
 	maxDelay   = time.Second
-	// defaultServerTimeout applies to a request without KV-Timeout, unless the cluster has another default.
-	defaultServerTimeout = 5 * time.Second
-	// maxServerTimeout is the longest time that a member works on a request.
-	maxServerTimeout = time.Minute
-	roundTripMargin  = time.Second
 )
 
 // backoff doubles the delay between attempts. Its zero value is ready for use.
@@ -39,7 +33,11 @@ func (c *Client) call(ctx context.Context, r *request, target any) error {
 
 // send sends a request, and retries it as [WithRetries] describes.
 func (c *Client) send(ctx context.Context, r *request) (*response, error) {
-	resp, err := c.attemptWithRetries(ctx, r)
+	return c.sendWithin(ctx, r, c.config.retryWindow)
+}
+
+func (c *Client) sendWithin(ctx context.Context, r *request, window time.Duration) (*response, error) {
+	resp, err := c.attemptWithRetries(ctx, r, window)
 
 	// A copy without an effect says nothing about an earlier one, unless the server has evaluated the write itself.
 	if last := details(err); r.mayBeApplied && !last.isVerdict() {
@@ -48,45 +46,58 @@ func (c *Client) send(ctx context.Context, r *request) (*response, error) {
 	return resp, err
 }
 
-func (c *Client) attemptWithRetries(ctx context.Context, r *request) (*response, error) {
-	if c.config.retryWindow <= 0 {
-		return c.attempt(ctx, r, timeouts{client: maxServerTimeout + 5*roundTripMargin})
+func (c *Client) attemptWithRetries(ctx context.Context, r *request, window time.Duration) (*response, error) {
+	if window <= 0 {
+		return c.attempt(ctx, r, c.timeouts())
 	}
 
-	acceptsKey := r.isWrite && (r.method == http.MethodPost || r.method == http.MethodPatch)
-	if acceptsKey && r.header.Get(idempotencyHeader) == "" {
-		r.header.Set(idempotencyHeader, strconv.Quote(rand.Text()))
+	if r.isWrite && r.header.Get(idempotencyHeader) == "" {
+		slot := c.slots.take()
+		defer c.slots.put(slot)
+		r.header.Set(idempotencyHeader, slot.key)
+		r.header.Set(sequenceHeader, strconv.FormatUint(slot.sequence, 10))
 	}
 
-	end := time.Now().Add(c.config.retryWindow)
+	end := time.Now().Add(window)
 	var delays backoff
 	for {
-		resp, err := c.attempt(ctx, r, timeoutsUntil(end))
+		left := max(time.Until(end), time.Millisecond)
+		resp, err := c.attempt(ctx, r, c.timeouts().atMost(left, roundTripMargin))
 		if err == nil {
 			return resp, nil
 		}
 
 		failure := details(err)
 		r.mayBeApplied = r.mayBeApplied || failure.OutcomeUnknown
-		isSafe := isTransient(err)
+		maySucceed := isTransient(err)
 		if r.isWrite {
-			isSafe = failure.Retryable && (acceptsKey || !failure.OutcomeUnknown)
+			maySucceed = failure.Retryable && !failure.isVerdict()
 		}
 
-		if delay := delays.next(err); isSafe && delay < time.Until(end) {
-			if err = c.sleep(ctx, delay); err == nil {
-				continue
-			}
+		delay := delays.next(err)
+		if !maySucceed || delay >= time.Until(end) {
+			return nil, err
 		}
-		return nil, err
+		if err := c.sleepAfter(ctx, delay, err); err != nil {
+			return nil, err
+		}
 	}
+}
+
+// sleepAfter waits before a retry. If the call is interrupted, the error also names the failure.
+func (c *Client) sleepAfter(ctx context.Context, delay time.Duration, failure error) error {
+	err := c.sleep(ctx, delay)
+	if err != nil {
+		details(err).Detail += "; the last failure was: " + details(failure).Detail
+	}
+	return err
 }
 
 // isVerdict reports whether the server has evaluated the write. It would have replayed an earlier attempt that it had applied.
 func (e *Error) isVerdict() bool {
 	switch e.Code {
 	case ErrExists, ErrNotFound, ErrPreconditionFailed, ErrKindMismatch, ErrOutOfBounds,
-		"stale-timestamp", "conflict", "key-count-exceeded", "storage-quota-exceeded":
+		"stale-timestamp", "conflict", errKeyQuota, errStorageQuota:
 		return true
 	default:
 		// The refusal may precede the lookup of the idempotency key, as for an expiry time that has passed between the attempts.
@@ -94,53 +105,44 @@ func (e *Error) isVerdict() bool {
 	}
 }
 
-// timeoutsUntil lets the server time out first, so that its response gives the outcome of a write.
-func timeoutsUntil(end time.Time) timeouts {
-	left := max(time.Until(end), time.Millisecond)
-	if left >= defaultServerTimeout {
-		return timeouts{client: left + roundTripMargin}
-	}
-	return timeouts{server: left, client: left + roundTripMargin}
-}
-
-// outage tracks the consecutive failures of a watch, feed or lock.
+// outage tracks the consecutive failures of a watch, feed, mirror or lock.
 type outage struct {
 	client *Client
+	// key is the key or prefix, for the log.
+	key string
 	// since is the time of the first failure, or zero after a success.
-	since  time.Time
-	delays backoff
+	since    time.Time
+	delays   backoff
+	isLogged bool
 }
 
-// stepTimeouts bound a request of a watch, feed or lock that does not wait for a change.
-var stepTimeouts = timeouts{client: 2 * defaultServerTimeout}
+// end records a success.
+func (o *outage) end() {
+	*o = outage{client: o.client, key: o.key}
+}
 
-// retry calls step until it succeeds, fails permanently, or has failed for the client's unreachable timeout.
-func (o *outage) retry(ctx context.Context, step func() error) error {
-	for {
-		token := o.client.credentials.get(reloadInterval).token
-		err := step()
-		if err == nil {
-			*o = outage{client: o.client}
-			return nil
-		}
-
-		// A new token may also expire during its long poll.
-		wasRotated := details(err).Status == http.StatusUnauthorized && o.client.credentials.get(reloadInterval).token != token
-		if !isTransient(err) && !wasRotated {
-			return err
-		}
-
-		if o.since.IsZero() {
-			o.since = time.Now()
-		}
-		if lasted := time.Since(o.since); lasted >= o.client.config.unreachableTimeout {
-			if errors.Is(err, ErrUnreachable) {
-				return fmt.Errorf("%w; gave up after %v", err, lasted.Round(time.Millisecond))
-			}
-			return fmt.Errorf("%w; %w for %v", err, ErrUnreachable, lasted.Round(time.Millisecond))
-		}
-		if interrupted := o.client.sleep(ctx, o.delays.next(err)); interrupted != nil {
-			return fmt.Errorf("%w; the last failure was: %s", interrupted, details(err).Detail)
-		}
+// wait records a failure, and sleeps until the next attempt.
+// It returns an error if the failure is permanent, or if the outage has lasted for the client's unreachable timeout.
+func (o *outage) wait(ctx context.Context, err error) error {
+	// A token may expire during a stream. The next request gets a new one, or is rejected with a status.
+	hasExpired := details(err).endsStream && details(err).Status == http.StatusUnauthorized
+	if !isTransient(err) && !hasExpired {
+		return err
 	}
+
+	// A single failure is routine, as in a rollout.
+	if o.since.IsZero() {
+		o.since = time.Now()
+	} else if !o.isLogged {
+		o.isLogged = true
+		o.client.warn(ctx, "retrying after repeated failures", o.key, err)
+	}
+
+	if lasted := time.Since(o.since); lasted >= o.client.config.unreachableTimeout {
+		if errors.Is(err, ErrUnreachable) {
+			return fmt.Errorf("%w; gave up after %v", err, lasted.Round(time.Millisecond))
+		}
+		return fmt.Errorf("%w; %w for %v", err, ErrUnreachable, lasted.Round(time.Millisecond))
+	}
+	return o.client.sleepAfter(ctx, o.delays.next(err), err)
 }

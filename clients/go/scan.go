@@ -108,23 +108,11 @@ func (c *Client) Count(ctx context.Context, prefix string, opts ...Option) (int6
 		return 0, err
 	}
 
-	// A member of 0.7.0 counts in pages.
-	var total int64
-	for {
-		var part struct {
-			Count  int64  `json:"count"`
-			Cursor string `json:"cursor"`
-		}
-		if err := c.call(ctx, r, &part); err != nil {
-			return 0, err
-		}
-
-		total += part.Count
-		if part.Cursor == "" {
-			return total, nil
-		}
-		r.query.Set("cursor", part.Cursor)
+	var result struct {
+		Count int64 `json:"count"`
 	}
+	err := c.call(ctx, r, &result)
+	return result.Count, err
 }
 
 func scanRequest(prefix string) *request {

@@ -1,7 +1,9 @@
 package kvfleet
 
 import (
+	"bytes"
 	"encoding/json"
+	"maps"
 	"time"
 	"unicode/utf8"
 )
@@ -73,7 +75,8 @@ type Record struct {
 	Key  string
 	Kind Kind
 	// Value is the stored value. A counter is its decimal digits, and a list is a JSON array.
-	// It is nil if the server omitted it: with [WithKeysOnly], for a collection above 8 MiB, and in some changes.
+	// It is nil if the server omitted it: with [WithKeysOnly], for a collection above 8 MiB, and with [Change.ValueOmitted].
+	// In a watch, feed or mirror, the line breaks of a JSON value may be replaced by spaces or escapes.
 	Value       []byte
 	ContentType string
 	// Revision is that of the last write, and CreateRevision that of the first.
@@ -93,6 +96,21 @@ type Record struct {
 	ttl time.Duration
 	// isCollection is set if the server sent Count, which may be 0.
 	isCollection bool
+}
+
+func (r Record) clone() Record {
+	r.Value = bytes.Clone(r.Value)
+	r.Meta = maps.Clone(r.Meta)
+	return r
+}
+
+// isSameWrite compares two versions of a record, where nil means absent.
+// It also compares the time, because a store that has lost writes uses their revisions again.
+func isSameWrite(a, b *Record) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Revision == b.Revision && a.UpdatedAt.Equal(b.UpdatedAt)
 }
 
 // envelope is a record in a response.

@@ -1,11 +1,10 @@
 package kvfleet
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"iter"
-	"maps"
+	"net/url"
 )
 
 // State is the state of a watched key.
@@ -19,140 +18,152 @@ type State struct {
 // Watch iterates over the states of one key: first the current state, and then one for each change, in order.
 //
 // It resumes after broken connections. If the history lacks some changes, it continues with the current state.
-// It does the same after a change of a large list or collection, whose value is not in the history.
+// It does the same after a change of a large list or collection, whose value is not in the history, and if the store has lost writes.
 //
 // The iteration ends only with an error: that of the context, [ErrClosed], [ErrUnreachable], or a rejection by the server.
 func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[State, error] {
 	return func(yield func(State, error) bool) {
-		w := c.newWatcher(key)
-		for {
-			state, err := w.next(ctx)
-			if !yield(state.clone(), err) || err != nil {
-				return
+		failures := outage{client: c, key: key}
+		err := failures.watch(ctx, func(state State) bool {
+			// The caller may modify its state, while the watcher keeps one for the next change.
+			if state.Record != nil {
+				state.Record = new(state.Record.clone())
 			}
+			return yield(state, nil)
+		})
+		if err != nil {
+			yield(State{}, err)
 		}
 	}
 }
 
-// clone lets the caller modify a state, while the watcher keeps it for the next change.
-func (s State) clone() State {
-	if s.Record != nil {
-		record := *s.Record
-		record.Value = bytes.Clone(record.Value)
-		record.Meta = maps.Clone(record.Meta)
-		s.Record = &record
-	}
-	return s
-}
-
-func (s State) equals(other State) bool {
-	if s.Record == nil || other.Record == nil {
-		return s.Record == other.Record
-	}
-	return s.Revision == other.Revision && bytes.Equal(s.Record.Value, other.Record.Value)
+// keyRead is the result of a linearizable read.
+type keyRead struct {
+	state State
+	// revision is that of the store.
+	revision uint64
 }
 
 // watcher turns the feed of a key into its states.
 type watcher struct {
-	feed
-	// last is the state that was returned last, or nil.
-	last    *State
-	pending []Change
-	// needsRead is set while the feed cannot provide the next state.
-	needsRead bool
-	// gapDelays slows the reads of a key whose feed keeps responding with 410.
-	gapDelays backoff
+	*outage
+	visit func(State) bool
+	// last is the state that was visited last, or nil.
+	last *State
+	// through is the revision of the store at which last was current.
+	through uint64
+	// hasGap is set while the feed cannot continue from through.
+	hasGap bool
+	// reread is the read before the current stream, until that stream has reached its revision.
+	reread *keyRead
 }
 
-func (c *Client) newWatcher(key string) *watcher {
-	return &watcher{client: c, filter: key, isExact: true, needsRead: true}
-}
-
-// next waits for a state that differs from the last one.
-func (w *watcher) next(ctx context.Context) (State, error) {
+// watch visits the states of the key. It returns nil when visit returns false.
+func (o *outage) watch(ctx context.Context, visit func(State) bool) error {
+	w := watcher{outage: o, visit: visit, hasGap: true}
 	for {
-		if err := w.client.interrupted(ctx); err != nil {
-			return State{}, err
+		err := w.follow(ctx)
+		switch {
+		case errors.Is(err, errStopped):
+			return nil
+		case errors.Is(err, ErrCompacted):
+			w.hasGap = true
+			err = o.client.sleep(ctx, o.delays.next(err))
+		default:
+			err = o.wait(ctx, err)
 		}
-
-		state, err := w.advance(ctx)
 		if err != nil {
-			return State{}, err
-		}
-		if state != nil && (w.last == nil || !state.equals(*w.last)) {
-			w.last = state
-			return *state, nil
+			return err
 		}
 	}
 }
 
-// advance takes one step, which may produce a state.
-func (w *watcher) advance(ctx context.Context) (*State, error) {
-	if w.needsRead {
-		state, err := w.read(ctx)
-		return &state, err
-	}
-
-	if len(w.pending) > 0 {
-		change := w.pending[0]
-		w.pending = w.pending[1:]
-		return w.apply(change), nil
-	}
-
-	changes, err := w.poll(ctx)
-	if errors.Is(err, ErrCompacted) {
-		w.needsRead = true
-		return nil, w.client.sleep(ctx, w.gapDelays.next(err))
-	}
-	w.gapDelays = backoff{}
-	w.pending = changes
-	return nil, err
-}
-
-// read returns the current state, and moves the feed to it.
-func (w *watcher) read(ctx context.Context) (state State, err error) {
-	err = w.retry(ctx, func() (err error) {
-		var revision uint64
-		if state, revision, err = w.client.readState(ctx, w.filter, stepTimeouts); err == nil {
-			w.through = revision
-			w.pending = nil
-			w.needsRead = false
-		}
+// follow reads the key, and then follows one stream.
+//
+// After a reconnection, the stream first delivers the changes that the watcher has missed. They normally lead to the state of the read.
+// If they do not, the store has started from older data, and the read corrects the state.
+func (w *watcher) follow(ctx context.Context) error {
+	read, err := w.read(ctx)
+	if err != nil {
 		return err
-	})
-	return state, err
-}
+	}
 
-// apply returns the state after a change. It returns nil if that needs a read.
-func (w *watcher) apply(change Change) *State {
-	switch change.Type {
-	case ChangeDelete, ChangeExpire, ChangeEvict:
-		return &State{Revision: change.Revision}
-	case ChangePut:
-		record := change.Record
-		if record != nil && record.Value == nil && !record.isCollection && w.last.Record != nil {
-			// Only the metadata or expiry has changed.
-			record.Value = w.last.Record.Value
-		}
-		if record != nil && record.Value != nil {
-			return &State{Record: record, Revision: change.Revision}
+	w.reread = &read
+	if w.hasGap || read.revision <= w.through {
+		if err := w.adopt(read); err != nil {
+			return err
 		}
 	}
 
-	w.needsRead = true
+	query := url.Values{"key": {w.key}, "since": {formatRevision(w.through)}}
+	return w.stream(ctx, query, func(e event) error { return w.handle(ctx, e) })
+}
+
+func (w *watcher) handle(ctx context.Context, e event) error {
+	if read := w.reread; read != nil && (e.Revision > read.revision || (e.Revision == read.revision && e.Type == eventBookmark)) {
+		if err := w.adopt(*read); err != nil {
+			return err
+		}
+	}
+	// An expiry may share the revision of the change before it.
+	if e.Revision < w.through || (e.Revision == w.through && e.Type == ChangePut) {
+		return nil
+	}
+
+	record := (*Record)(e.Item)
+	if record != nil && e.ValueOmitted && !record.isCollection && w.last.Record != nil {
+		// Only the metadata or expiry has changed.
+		record.Value = w.last.Record.Value
+	}
+
+	switch {
+	case e.Type == eventBookmark:
+		w.through = e.Revision
+		return nil
+	case e.isRemoval(), e.Type == ChangePut && record != nil && record.Value != nil:
+		w.through = e.Revision
+		return w.emit(State{Record: record, Revision: e.Revision})
+	}
+
+	read, err := w.read(ctx)
+	if err != nil {
+		return err
+	}
+	return w.adopt(read)
+}
+
+// adopt continues from a read.
+func (w *watcher) adopt(read keyRead) error {
+	w.through = read.revision
+	w.hasGap = false
+	w.reread = nil
+	return w.emit(read.state)
+}
+
+func (w *watcher) emit(state State) error {
+	isNew := w.last == nil || !isSameWrite(state.Record, w.last.Record)
+	w.last = &state
+	if isNew && !w.visit(state) {
+		return errStopped
+	}
 	return nil
 }
 
-// readState makes one linearizable read. It also returns the revision of the store at that moment.
-func (c *Client) readState(ctx context.Context, key string, limits timeouts) (State, uint64, error) {
+func (w *watcher) read(ctx context.Context) (keyRead, error) {
+	return readKey(w.key, func(r *request) (*response, error) { return w.client.attempt(ctx, r, w.client.timeouts()) })
+}
+
+// readKey makes a linearizable read with send.
+func readKey(key string, send func(*request) (*response, error)) (keyRead, error) {
 	r, err := getManyRequest([]string{key}, WithConsistency(Linearizable))
 	if err != nil {
-		return State{}, 0, err
+		return keyRead{}, err
 	}
 
-	read, err := snapshot(c.attempt(ctx, r, limits))
-	if len(read.Records) == 0 {
-		return State{Revision: read.Revision}, read.Revision, err
+	found, err := snapshot(send(r))
+	read := keyRead{state: State{Revision: found.Revision}, revision: found.Revision}
+	if len(found.Records) > 0 {
+		read.state = State{Record: &found.Records[0], Revision: found.Records[0].Revision}
 	}
-	return State{Record: &read.Records[0], Revision: read.Records[0].Revision}, read.Revision, nil
+	return read, err
 }

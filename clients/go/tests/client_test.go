@@ -5,7 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,20 +23,24 @@ func TestInvalidArgumentsSendNothing(t *testing.T) {
 	service := newProxy(t)
 	client := connectTo(t, service.URL, "acme")
 	text := kvfleet.Text("x")
+	own := endpoint(service.URL, "acme")
 
 	for name, err := range map[string]error{
-		"an option of another call":  errorOf(client.Delete(ctx, "a", kvfleet.WithTTL(time.Hour))),
-		"an idempotency key for Put": errorOf(client.Put(ctx, "a", text, kvfleet.WithIdempotencyKey("k"))),
-		"an empty idempotency key":   errorOf(client.Add(ctx, "a", 1, kvfleet.WithIdempotencyKey(""))),
-		"two conditions":             errorOf(client.Put(ctx, "a", text, kvfleet.IfExists(), kvfleet.IfAbsent())),
-		"binary text":                errorOf(client.Create(ctx, "a", kvfleet.Text("\xff"))),
-		"a binary key":               errorOf(client.Batch(ctx, []kvfleet.Op{kvfleet.OpDelete("\xff")})),
-		"a binary element":           errorOf(client.Push(ctx, "a", []string{"\xff"})),
-		"bytes as JSON":              errorOf(client.Put(ctx, "a", kvfleet.JSON([]byte("{}")))),
-		"a channel as JSON":          errorOf(client.Put(ctx, "a", kvfleet.JSON(make(chan int)))),
-		"text as a merge patch":      errorOf(client.Patch(ctx, "a", kvfleet.WithMergePatch(`{"a":1}`))),
-		"a lock without expiry":      errorOf(client.Lock(ctx, "a", kvfleet.WithTTL(0))),
-		"no tenant in the endpoint":  errorOf(kvfleet.New(service.URL, kvfleet.WithToken("t"))),
+		"an option of another call":      errorOf(client.Delete(ctx, "a", kvfleet.WithTTL(time.Hour))),
+		"a fence outside a lock":         errorOf(client.Batch(ctx, nil, kvfleet.If(kvfleet.LockHeld(ctx)))),
+		"an empty idempotency key":       errorOf(client.Add(ctx, "a", 1, kvfleet.WithIdempotencyKey(""))),
+		"two conditions":                 errorOf(client.Put(ctx, "a", text, kvfleet.IfExists(), kvfleet.IfAbsent())),
+		"binary text":                    errorOf(client.Create(ctx, "a", kvfleet.Text("\xff"))),
+		"a binary key":                   errorOf(client.Batch(ctx, []kvfleet.Op{kvfleet.OpDelete("\xff")})),
+		"a binary element":               errorOf(client.Push(ctx, "a", []string{"\xff"})),
+		"bytes as JSON":                  errorOf(client.Put(ctx, "a", kvfleet.JSON([]byte("{}")))),
+		"a channel as JSON":              errorOf(client.Put(ctx, "a", kvfleet.JSON(make(chan int)))),
+		"text as a merge patch":          errorOf(client.Patch(ctx, "a", kvfleet.WithMergePatch(`{"a":1}`))),
+		"a lock without expiry":          errorOf(client.Lock(ctx, "a", kvfleet.WithTTL(0))),
+		"no tenant in the endpoint":      errorOf(kvfleet.New(service.URL, kvfleet.WithToken("t"))),
+		"no endpoint":                    errorOf(kvfleet.FromEndpoints(nil, kvfleet.WithToken("t"))),
+		"endpoints of two tenants":       errorOf(kvfleet.FromEndpoints([]string{own, endpoint(service.URL, "team")}, kvfleet.WithToken("t"))),
+		"endpoints with and without TLS": errorOf(kvfleet.FromEndpoints([]string{"https" + own[4:], own}, kvfleet.WithToken("t"))),
 	} {
 		if !errors.Is(err, kvfleet.ErrInvalidArgument) {
 			t.Errorf("%s: got %v", name, err)
@@ -65,7 +73,7 @@ func TestWritesKeepKindsAndBytes(t *testing.T) {
 	expectError(t, errorOf(connectTo(t, setup.Members[0], "team").Get(ctx, key)), kvfleet.ErrNotFound)
 }
 
-func TestInitialRecordsJoinTheFeedWithoutGapOrDuplicate(t *testing.T) {
+func TestScanReadsAllPages(t *testing.T) {
 	ctx := testContext(t)
 	client := connect(t)
 	key := func(number int) string { return fmt.Sprintf("%s/%03d", t.Name(), number) }
@@ -82,42 +90,77 @@ func TestInitialRecordsJoinTheFeedWithoutGapOrDuplicate(t *testing.T) {
 		scanned++
 	}
 	expect(t, scanned, 150)
-
-	// The second page sees the write of key 149. The first page has missed that of key 0.
-	next := pull(t, client.Changes(ctx, t.Name(), kvfleet.WithInitial()))
-	expect(t, must(next()).Key, key(0))
-	must(client.Put(ctx, key(149), kvfleet.Text("new")))
-	last := must(client.Put(ctx, key(0), kvfleet.Text("new")))
-	for number := 1; number < 149; number++ {
-		expect(t, must(next()).Key, key(number))
-	}
-	expect(t, string(must(next()).Record.Value), "new")
-
-	synced := must(next())
-	expect(t, synced.Type, kvfleet.ChangeSynced)
-	expect(t, synced.Resume, 0)
-	expect(t, must(next()).Resume, last.Revision)
 }
 
-func TestLostResponseIsRetriedOnlyWithAnIdempotencyKey(t *testing.T) {
+func TestRetriesAreOnUnlessDisabled(t *testing.T) {
 	ctx := testContext(t)
 	service := newProxy(t)
-	client := connectTo(t, service.URL, "acme")
-
-	service.inject(once(http.MethodPost, loseResponse))
-	expect(t, must(client.Add(ctx, t.Name(), 1)).Value, 1)
-	expect(t, service.count(http.MethodPost), 2)
+	client := must(kvfleet.New(endpoint(service.URL, "acme"), kvfleet.WithToken(setup.Tokens["acme"])))
+	defer client.Close()
 
 	service.inject(once(http.MethodPut, loseResponse))
-	expectError(t, errorOf(client.Put(ctx, t.Name(), kvfleet.Text("x"))), kvfleet.ErrOutcomeUnknown)
-	expect(t, service.count(http.MethodPut), 1)
-
+	expect(t, must(client.Put(ctx, t.Name(), kvfleet.Text("x"))).Created, true)
 	service.inject(once(http.MethodGet, badGateway))
 	expect(t, string(must(client.Get(ctx, t.Name())).Value), "x")
 
-	service.inject(once(http.MethodGet, badGateway))
 	withoutRetries := connectTo(t, service.URL, "acme", kvfleet.WithRetries(0))
+	service.inject(once(http.MethodGet, badGateway))
 	expectError(t, errorOf(withoutRetries.Get(ctx, t.Name())), kvfleet.ErrUnexpectedResponse)
+	service.inject(once(http.MethodPut, loseResponse))
+	expectError(t, errorOf(withoutRetries.Put(ctx, t.Name(), kvfleet.Text("y"))), kvfleet.ErrOutcomeUnknown)
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+func TestWritesShareFewIdempotencyKeys(t *testing.T) {
+	ctx := testContext(t)
+	var keys sync.Map
+	var distinct atomic.Int32
+	client := connectTo(t, setup.Members[0], "acme", kvfleet.WithTransport(func(base *http.Transport) http.RoundTripper {
+		return roundTripper(func(r *http.Request) (*http.Response, error) {
+			if _, isKnown := keys.LoadOrStore(r.Header.Get("Idempotency-Key"), nil); !isKnown {
+				distinct.Add(1)
+			}
+			return base.RoundTrip(r)
+		})
+	}))
+
+	var writers sync.WaitGroup
+	for range 4 {
+		writers.Go(func() {
+			for range 10 {
+				must(client.Add(ctx, t.Name(), 1))
+			}
+		})
+	}
+	writers.Wait()
+
+	expect(t, distinct.Load() >= 1 && distinct.Load() <= 4, true)
+	expect(t, must(client.Add(ctx, t.Name(), 0)).Value, 40)
+}
+
+func TestSlowBodyIsLimitedByItsProgress(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	const value = "twenty-five bytes of text"
+	must(connect(t).Put(ctx, t.Name(), kvfleet.Text(value)))
+
+	// The whole response takes longer than an attempt may be silent.
+	service := newProxy(t)
+	service.inject(func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+		recorded := httptest.NewRecorder()
+		forward.ServeHTTP(recorded, r)
+		w.Header().Set("ETag", recorded.Header().Get("ETag"))
+		for range recorded.Body.Len() {
+			time.Sleep(100 * time.Millisecond)
+			io.CopyN(w, recorded.Body, 1)
+			http.NewResponseController(w).Flush()
+		}
+	})
+	client := connectTo(t, service.URL, "acme", kvfleet.WithTimeout(time.Second))
+	expect(t, string(must(client.Get(ctx, t.Name())).Value), value)
 }
 
 func TestOutcomeStaysUnknownWhenLaterAttemptsCannotConnect(t *testing.T) {
@@ -180,6 +223,10 @@ func TestCloseEndsCallsAndGoroutines(t *testing.T) {
 	client := connect(t)
 	lock := must(client.Lock(ctx, t.Name()))
 
+	mirror := must(client.Mirror(ctx, t.Name()+"/"))
+	next := pull(t, mirror.States(ctx))
+	must(next())
+
 	ended := make(chan error)
 	go func() { ended <- errorOf(client.Lock(ctx, t.Name())) }()
 	go func() {
@@ -195,5 +242,7 @@ func TestCloseEndsCallsAndGoroutines(t *testing.T) {
 	expectError(t, <-ended, kvfleet.ErrClosed)
 	expectError(t, <-ended, kvfleet.ErrClosed)
 	expectError(t, errorOf(client.Get(ctx, "a")), kvfleet.ErrClosed)
+	expectError(t, errorOf(next()), kvfleet.ErrClosed)
+	expect(t, errorOf(next()).Error(), "the iteration has ended")
 	eventually(t, "the end of all goroutines", func() bool { return !goroutinesIn("clients/go.") && !goroutinesIn("persistConn") })
 }

@@ -65,8 +65,19 @@ func (a arguments) operations(name string) []kvfleet.Op {
 	})
 }
 
-func condition(given any) kvfleet.Condition {
+func (s *session) conditions(given any) []kvfleet.Condition {
+	checks, _ := given.([]any)
+	return each(checks, s.condition)
+}
+
+func (s *session) condition(given any) kvfleet.Condition {
 	in := arguments(given.(object))
+	if in["lock"] != nil {
+		return s.locks[in.text("lock")].Condition()
+	}
+	if in["create_revision"] != nil {
+		return kvfleet.HasCreateRevision(in.text("key"), uint64(integer(in["create_revision"])))
+	}
 	if in["revision"] != nil {
 		return kvfleet.HasRevision(in.text("key"), uint64(integer(in["revision"])))
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"unicode/utf8"
 
 	kvfleet "kvfleet.invalid/kvfleet.git/clients/go"
@@ -76,6 +77,8 @@ func plain[T any](result T) any {
 		return object{"revision": orNull(r.Revision), "deleted": r.Deleted, "would_delete": r.WouldDelete}
 	case kvfleet.Change:
 		return object{"revision": r.Revision, "kind": r.Type, "key": r.Key, "item": plain(r.Record)}
+	case kvfleet.MirrorState:
+		return object{"items": each(slices.Collect(r.All()), plain)}
 	case kvfleet.State:
 		return object{"revision": r.Revision, "item": plain(r.Record)}
 	case kvfleet.Identity:

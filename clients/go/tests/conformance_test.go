@@ -20,13 +20,25 @@ type scenario struct {
 	Scenario string
 	Tenant   string
 	As       object
-	Steps    []struct {
-		Call, Key       string
-		With, As, Fails object
-		Gives           json.RawMessage
-		Keep            map[string]string
-		Within          int
-	}
+	Client   *faultClient
+	Steps    []step
+}
+
+type step struct {
+	Call, Key       string
+	With, As, Fails object
+	Gives           json.RawMessage
+	Keep            map[string]string
+	Within, Copies  int
+	StartWithin     json.Number `json:"start_within"`
+	CancelWithin    json.Number `json:"cancel_within"`
+}
+
+// session has the locks and the mirror of a scenario.
+type session struct {
+	t         *testing.T
+	locks     map[string]*kvfleet.Lock
+	nextState func() (kvfleet.MirrorState, error)
 }
 
 func TestConformance(t *testing.T) {
@@ -48,6 +60,11 @@ func (s scenario) run(t *testing.T) {
 		}
 	}
 
+	if s.Client != nil {
+		own = s.Client.connect(t, s.Tenant)
+	}
+
+	state := &session{t: t, locks: map[string]*kvfleet.Lock{}}
 	kept := object{}
 	for number, step := range s.Steps {
 		client := own
@@ -57,13 +74,18 @@ func (s scenario) run(t *testing.T) {
 			}
 		}
 
+		if step.Copies > 0 {
+			state.callCopies(ctx, client, step)
+			continue
+		}
+
 		var want any
 		if step.Gives != nil {
 			check(decodeExactly(step.Gives, &want))
 		}
 
 		for end := time.Now().Add(time.Duration(step.Within) * time.Second); ; time.Sleep(50 * time.Millisecond) {
-			result, err := call(ctx, client, step.Call, fill(step.With, kept).(object), step.Key)
+			result, err := state.call(ctx, client, step.Call, fill(step.With, kept).(object), step.Key)
 			got := normalize(result)
 
 			passed := err == nil && (step.Gives == nil || contains(got, fill(want, kept)))
@@ -126,7 +148,7 @@ func contains(got, want any) bool {
 	return got == want
 }
 
-func call(ctx context.Context, client *kvfleet.Client, name string, given object, idempotencyKey string) (any, error) {
+func (s *session) call(ctx context.Context, client *kvfleet.Client, name string, given object, idempotencyKey string) (any, error) {
 	in := arguments(given)
 	key := in.text("key")
 	prefix := in.text("prefix")
@@ -164,11 +186,12 @@ func call(ctx context.Context, client *kvfleet.Client, name string, given object
 	case "get_many":
 		return describe(client.GetMany(ctx, in.texts("keys"), options()...))
 	case "batch":
-		return describe(client.Batch(ctx, in.operations("operations"), options()...))
+		conditions := kvfleet.If(s.conditions(in.take("checks"))...)
+		return describe(client.Batch(ctx, in.operations("operations"), append(options(), conditions)...))
 	case "batch_of_each":
 		return describe(client.BatchEach(ctx, in.operations("operations"), options()...))
 	case "transaction":
-		txn := kvfleet.Txn{If: each(in.take("checks").([]any), condition), Then: in.operations("then"), Else: in.operations("otherwise")}
+		txn := kvfleet.Txn{If: s.conditions(in.take("checks")), Then: in.operations("then"), Else: in.operations("otherwise")}
 		return describe(client.Txn(ctx, txn, options()...))
 	case "scan":
 		return describe(client.ScanPage(ctx, prefix, options()...))
@@ -186,6 +209,22 @@ func call(ctx context.Context, client *kvfleet.Client, name string, given object
 		return describeFirst(count, client.Changes(ctx, prefix, options()...))
 	case "watch":
 		return describeFirst(integer(in.take("take")), client.Watch(ctx, key))
+	case "mirror":
+		if s.nextState == nil {
+			s.nextState = pull(s.t, must(client.Mirror(ctx, prefix)).States(ctx))
+		}
+		return describe(s.nextState())
+	case "lock":
+		s.locks[key] = must(client.Lock(ctx, key, options()...))
+		return object{"fencing_number": s.locks[key].Fence()}, nil
+	case "unlock":
+		wasHeld := s.locks[key].Held()
+		return wasHeld, s.locks[key].Release(ctx)
+	case "lock_and_unlock":
+		return nil, client.RunLocked(ctx, key, func(context.Context, uint64) error { return nil }, options()...)
+	case "fault":
+		setFault(in.text("name"))
+		return nil, nil
 	case "usage":
 		return client.Usage(ctx)
 	case "whoami":

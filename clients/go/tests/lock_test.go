@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/http/httptest"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -38,7 +38,8 @@ func TestLockExcludesOthersAndItsFenceRises(t *testing.T) {
 	}
 
 	var contenders sync.WaitGroup
-	for _, client := range []*kvfleet.Client{connect(t), connect(t)} {
+	service := newProxy(t)
+	for _, client := range []*kvfleet.Client{connectTo(t, service.URL, "acme"), connectTo(t, service.URL, "acme")} {
 		for range 10 {
 			contenders.Go(func() {
 				if err := client.RunLocked(ctx, t.Name(), work, longTTL); err != nil {
@@ -48,6 +49,11 @@ func TestLockExcludesOthersAndItsFenceRises(t *testing.T) {
 		}
 	}
 	contenders.Wait()
+
+	// Each client has one active waiter. It makes one attempt when it starts, and at most one for each release.
+	if attempts := service.count(http.MethodPut); attempts > 20+2*20 {
+		t.Fatal(attempts, "attempts for 20 callers")
+	}
 }
 
 func TestLockWaitsWithoutPolling(t *testing.T) {
@@ -60,11 +66,12 @@ func TestLockWaitsWithoutPolling(t *testing.T) {
 
 	acquired := make(chan *kvfleet.Lock)
 	go func() { acquired <- must(client.Lock(ctx, t.Name(), longTTL)) }()
-	eventually(t, "the waiter's poll", func() bool { return service.count(http.MethodGet) > 0 })
+	eventually(t, "the waiter's feed", func() bool { return service.count(http.MethodGet) > 0 })
 	time.Sleep(time.Second)
 	check(first.Release(ctx))
 	second := <-acquired
 	expect(t, service.count(http.MethodPut), 3)
+	eventually(t, "a holder without a feed", func() bool { return !goroutinesIn("(*outage).stream") })
 
 	check(first.Release(ctx))
 	expectError(t, context.Cause(first.Context()), kvfleet.ErrLockReleased)
@@ -90,7 +97,7 @@ func TestLockIsTakenAfterTheTTLWithoutAnExpireEvent(t *testing.T) {
 func TestLockIsLostWithItsRecordAndReleasesNoOther(t *testing.T) {
 	ctx := testContext(t)
 	client := connect(t)
-	lock := must(client.Lock(ctx, t.Name(), longTTL, kvfleet.WithHolder("ann")))
+	lock := must(client.Lock(ctx, t.Name(), kvfleet.WithTTL(3*time.Second), kvfleet.WithHolder("ann")))
 	other := must(client.Put(ctx, t.Name(), kvfleet.JSON(map[string]string{"holder": "ann", "id": "another"})))
 	waitForLoss(t, lock)
 	check(lock.Release(ctx))
@@ -101,25 +108,76 @@ func TestLockIsLostWithItsRecordAndReleasesNoOther(t *testing.T) {
 		must(client.Delete(ctx, t.Name()))
 		<-workCtx.Done()
 		return nil
-	}, longTTL)
+	}, kvfleet.WithTTL(3*time.Second))
 	expectError(t, err, kvfleet.ErrLockLost)
+	expect(t, strings.Contains(err.Error(), "removed or replaced"), true)
 	check(ctx.Err())
+}
+
+func TestFencedWriteFailsAndRunLockedReportsALossBeforeAnyRenewal(t *testing.T) {
+	ctx := testContext(t)
+	client := connect(t)
+	write := func(ctx context.Context) error {
+		return errorOf(client.Batch(ctx, []kvfleet.Op{kvfleet.OpAdd(t.Name()+"/count", 1)}, kvfleet.If(kvfleet.LockHeld(ctx))))
+	}
+
+	err := client.RunLocked(ctx, t.Name(), func(ctx context.Context, _ uint64) error {
+		check(write(ctx))
+		must(client.Delete(ctx, t.Name()))
+		must(connect(t).Lock(ctx, t.Name(), longTTL))
+		return write(ctx)
+	}, longTTL)
+	expectError(t, err, kvfleet.ErrPreconditionFailed)
+	expectError(t, err, kvfleet.ErrLockLost)
+	expect(t, string(must(client.Get(ctx, t.Name()+"/count")).Value), "1")
+}
+
+func TestLockReportsAFullQuotaAndKeepsTrying(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	log, logger := newLog()
+	client := connectTo(t, setup.Members[0], "full", logger)
+	must(client.Put(ctx, "only", kvfleet.Text("x")))
+	expectError(t, errorOf(client.TryLock(ctx, "lock")), kvfleet.Code("key-count-exceeded"))
+
+	acquired := make(chan error)
+	go func() { acquired <- errorOf(client.Lock(ctx, "lock")) }()
+	log.await(t, "key-count-exceeded")
+	must(client.Delete(ctx, "only"))
+	check(<-acquired)
+}
+
+func TestRenewalsDoNotWaitForTheConnectionsOfCalls(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	service := newProxy(t)
+	client := connectTo(t, service.URL, "acme", kvfleet.WithTransport(func(base *http.Transport) http.RoundTripper {
+		base.MaxConnsPerHost = 1
+		return base
+	}))
+	lock := must(client.Lock(ctx, t.Name(), kvfleet.WithTTL(6*time.Second)))
+
+	// The feed occupies the only connection for calls.
+	must(client.Mirror(ctx, t.Name()))
+	eventually(t, "two renewals", func() bool { return service.count(http.MethodPatch) >= 2 || !lock.Held() })
+	check(context.Cause(lock.Context()))
 }
 
 func TestLockSurvivesLostResponses(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	service := newProxy(t)
-	client := connectTo(t, service.URL, "acme")
+	log, logger := newLog()
+	client := connectTo(t, service.URL, "acme", logger)
 
 	service.inject(once(http.MethodPut, loseResponse))
 	lock := must(client.Lock(ctx, t.Name(), kvfleet.WithTTL(15*time.Second)))
 	expect(t, must(client.GetMany(ctx, []string{t.Name()})).Records[0].CreateRevision, lock.Fence())
 
-	// The first renewal loses its response, and the second repeats it. The third shows that the second has succeeded.
-	before := service.count(http.MethodPut)
-	service.inject(once(http.MethodPut, loseResponse))
-	eventually(t, "three renewals", func() bool { return service.count(http.MethodPut) >= before+3 || !lock.Held() })
+	// The first renewal loses its response, the second fails its condition, and the third follows a read. The fourth shows its success.
+	service.inject(once(http.MethodPatch, loseResponse))
+	eventually(t, "four renewals", func() bool { return service.count(http.MethodPatch) >= 4 || !lock.Held() })
+	log.await(t, "retrying the renewal")
 	check(context.Cause(lock.Context()))
 
 	service.inject(once(http.MethodDelete, loseResponse))
@@ -133,7 +191,7 @@ func TestLockIsLostBeforeAnotherCanHoldIt(t *testing.T) {
 	service := newProxy(t)
 	lock := must(connectTo(t, service.URL, "acme").Lock(ctx, t.Name(), kvfleet.WithTTL(3*time.Second)))
 
-	// The holder is cut off: its requests hang, and its open poll delivers nothing.
+	// The holder is cut off: its requests hang.
 	service.inject(func(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
 		// The server notices a closed connection only after it has read the body.
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -146,22 +204,21 @@ func TestLockIsLostBeforeAnotherCanHoldIt(t *testing.T) {
 	waitForLoss(t, lock)
 }
 
-func TestCancelledAcquisitionRemovesItsRecord(t *testing.T) {
-	client := connect(t)
+func TestCancelledAcquisitionRemovesARecordThatIsCreatedLater(t *testing.T) {
+	ctx, cancel := context.WithCancel(testContext(t))
+	defer cancel()
 	service := newProxy(t)
-	contender := connectTo(t, service.URL, "acme")
+	hasReturned := make(chan struct{})
+	service.inject(once(http.MethodPut, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+		cancel()
+		<-hasReturned
+		forward.ServeHTTP(w, r.WithContext(t.Context()))
+	}))
 
-	// The removal has a short time limit, which an overloaded machine may miss.
-	eventually(t, "a removal", func() bool {
-		ctx, cancel := context.WithCancel(testContext(t))
-		defer cancel()
-		service.inject(once(http.MethodPut, func(_ http.ResponseWriter, r *http.Request, forward http.Handler) {
-			forward.ServeHTTP(httptest.NewRecorder(), r)
-			cancel()
-			<-r.Context().Done()
-		}))
-
-		expectError(t, errorOf(contender.Lock(ctx, t.Name(), longTTL)), context.Canceled)
-		return !must(client.Delete(t.Context(), t.Name())) && service.count(http.MethodDelete) > 0
+	expectError(t, errorOf(connectTo(t, service.URL, "acme").Lock(ctx, t.Name(), longTTL)), context.Canceled)
+	close(hasReturned)
+	client := connect(t)
+	eventually(t, "the removal", func() bool {
+		return service.count(http.MethodDelete) > 0 && errors.Is(errorOf(client.Get(t.Context(), t.Name())), kvfleet.ErrNotFound)
 	})
 }

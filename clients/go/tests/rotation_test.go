@@ -79,13 +79,15 @@ func TestWatchFollowsTokenRotations(t *testing.T) {
 		expect(t, must(next()).Revision, written.Revision)
 	}
 
-	// No 401 announces this rotation.
+	// No 401 announces this rotation. The open stream keeps its token.
+	ofStream := current
 	current = rotate()
 	eventually(t, "the new token", func() bool { return must(client.Whoami(ctx)).Subject == "token:"+current })
 
 	// The last token applies while the file is empty.
 	replace(secret, "token", "")
 	asAdmin(t, http.MethodDelete, "/tokens/"+current, "")
+	asAdmin(t, http.MethodDelete, "/tokens/"+ofStream, "")
 	expectError(t, errorOf(next()), kvfleet.Code("token-invalid"))
 }
 
@@ -95,7 +97,7 @@ func TestClientFollowsTheCAAndTheTLSEndpoint(t *testing.T) {
 	secret := t.TempDir()
 	replace(secret, "endpoint", endpoint(setup.Members[0], "acme"))
 	replace(secret, "token", setup.Tokens["acme"])
-	client := must(kvfleet.FromSecret(secret))
+	client := must(kvfleet.FromSecret(secret, kvfleet.WithRetries(0)))
 	defer client.Close()
 	put := func() error { return errorOf(client.Put(ctx, t.Name(), kvfleet.Text("x"))) }
 	isUntrusted := func() bool {
@@ -124,7 +126,8 @@ func TestClientFollowsTheCAAndTheTLSEndpoint(t *testing.T) {
 
 	// The environment prefers TLS too. The token does not work at the other tenant's endpoint.
 	t.Setenv("KVFLEET_ENDPOINT", endpoint(setup.Members[0], "team"))
-	t.Setenv("KVFLEET_TLS_ENDPOINT", tlsEndpoint)
+	// The first endpoint of the list does not speak TLS.
+	t.Setenv("KVFLEET_TLS_ENDPOINT", endpoint("https"+newProxy(t).URL[4:], "acme")+", "+tlsEndpoint)
 	t.Setenv("KVFLEET_TOKEN", "")
 	t.Setenv("KVFLEET_TOKEN_FILE", filepath.Join(secret, "token"))
 	for _, ca := range []string{filepath.Join(setup.Certs, "data-ca.crt"), read(setup.Certs, "data-ca.crt")} {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -33,6 +34,10 @@ var setup struct {
 	// Tokens has a token for each TENANT and TENANT.GRANT.
 	Tokens    map[string]string
 	Scenarios []scenario
+	// Proxies has the URLs of fault_proxy.py, as proxy and dead.
+	Proxies map[string]string
+	// Batches is the least number of writes in TestFailover.
+	Batches int64
 	// Certs is the first member's TLS directory, and OtherCerts is that of another cluster.
 	Certs, OtherCerts string
 }
@@ -133,6 +138,24 @@ func goroutinesIn(text string) bool {
 	return strings.Contains(stacks.String(), text)
 }
 
+// logLines receives the messages of a client.
+type logLines chan string
+
+func newLog() (logLines, kvfleet.ClientOption) {
+	lines := make(logLines, 1000)
+	return lines, kvfleet.WithLogger(slog.New(slog.NewTextHandler(lines, nil)))
+}
+
+func (l logLines) Write(line []byte) (int, error) {
+	l <- string(line)
+	return len(line), nil
+}
+
+func (l logLines) await(t *testing.T, text string) {
+	t.Helper()
+	eventually(t, "a message with "+text, func() bool { return len(l) > 0 && strings.Contains(<-l, text) })
+}
+
 // A fault handles a request in place of the member. forward passes it on.
 type fault func(w http.ResponseWriter, r *http.Request, forward http.Handler)
 
@@ -173,6 +196,12 @@ func newProxy(t *testing.T) *proxy {
 
 func (p *proxy) inject(f fault) { p.fault.Store(&f) }
 
+// cut breaks the open connections, and rejects all requests until the next inject.
+func (p *proxy) cut() {
+	p.inject(badGateway)
+	p.CloseClientConnections()
+}
+
 func (p *proxy) count(method string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -189,6 +218,20 @@ func once(method string, f fault) fault {
 			forward.ServeHTTP(w, r)
 		}
 	}
+}
+
+// cutStream ends a stream after its first event.
+func cutStream(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+	forward.ServeHTTP(firstLine{w}, r)
+}
+
+type firstLine struct{ http.ResponseWriter }
+
+func (w firstLine) Write(data []byte) (int, error) {
+	line, _, _ := bytes.Cut(data, []byte("\n"))
+	fmt.Fprintf(w.ResponseWriter, "%s\n", line)
+	http.NewResponseController(w.ResponseWriter).Flush()
+	panic(http.ErrAbortHandler)
 }
 
 func loseResponse(_ http.ResponseWriter, r *http.Request, forward http.Handler) {

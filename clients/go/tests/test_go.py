@@ -3,7 +3,9 @@
 import json
 import os
 import re
+import socket
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -11,7 +13,9 @@ import pytest
 import yaml
 from harness.group import Group
 from harness.member import Member, clear, with_tenants
+from harness.ports import free_ports
 from harness.programs import ROOT, TIMEOUT, background, built, output, wait_for
+from harness.sizes import scaled
 from rest.test_proxy import nginx
 
 MODULE = ROOT / "clients/go"
@@ -46,24 +50,28 @@ def go_test(program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> C
     return command
 
 
-def check_conformance(go_test: Command, member: Member) -> None:
-    command = go_test("-test.run=TestConformance", members=[member.url], tokens=member.tokens, scenarios=SCENARIOS)
+def check_conformance(go_test: Command, member: Member, scenarios: list[dict], **setup: object) -> None:
+    command = go_test("-test.run=TestConformance", members=[member.url], tokens=member.tokens, scenarios=scenarios, **setup)
     result = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
-    assert (result.returncode, result.stdout.count("--- PASS: TestConformance/")) == (0, len(SCENARIOS)), result.stdout
+    assert (result.returncode, result.stdout.count("--- PASS: TestConformance/")) == (0, len(scenarios)), result.stdout
 
 
 def test_conformance(go_test: Command) -> None:
-    with with_tenants() as member:
-        check_conformance(go_test, member)
+    port, dead_port = free_ports(2)
+    proxy = [sys.executable, ROOT / "clients/conformance/fault_proxy.py"]
+    with with_tenants() as member, background([*proxy, member.url.rpartition(":")[2], str(port), str(dead_port)]):
+        wait_for("the proxy", lambda: socket.create_connection(("127.0.0.1", port)), retry_on=ConnectionError).close()
+        proxies = {"proxy": f"http://127.0.0.1:{port}", "dead": f"http://127.0.0.1:{dead_port}"}
+        check_conformance(go_test, member, SCENARIOS, proxies=proxies)
 
 
 def test_conformance_behind_nginx(go_test: Command) -> None:
     with with_tenants() as member, nginx(member) as proxied:
-        check_conformance(go_test, proxied.rewriting)
+        check_conformance(go_test, proxied.rewriting, [scenario for scenario in SCENARIOS if "client" not in scenario])
 
 
 def test_retries_rotations_watch_and_lock(go_test: Command, tmp_path: Path) -> None:
-    tenants = [{"name": "acme"}, {"name": "team"}, {"name": "churn", "quota": {"storage": "4Mi"}}]
+    tenants = [{"name": "acme"}, {"name": "team"}, {"name": "churn", "quota": {"storage": "4Mi"}}, {"name": "full", "quota": {"keys": 1}}]
     output(built("kvnode"), "certs", "--out", tmp_path / "other")
     with Group(tmp_path, tenants).running() as group:
         tokens = {file.stem: file.read_text().strip() for file in (tmp_path / "tokens").glob("*.token")}
@@ -75,12 +83,14 @@ def test_retries_rotations_watch_and_lock(go_test: Command, tmp_path: Path) -> N
 def test_leader_kill_repeats_no_write_and_skips_no_change(go_test: Command, tmp_path: Path) -> None:
     with Group(tmp_path, size=3) as group:
         wait_for("three voters", lambda: all(group.readiness(member).is_success for member in group.members))
-        command = go_test("-test.run=TestFailover", members=[member.url for member in group.members], tokens={"acme": group.token()})
+        members = [member.url for member in group.members]
+        command = go_test("-test.run=TestFailover", members=members, tokens={"acme": group.token()}, batches=scaled(quick=0, full=10_000))
         with background(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
             assert any(line == "kill the leader\n" for line in process.stdout)
             group.leader().kill()
             rest = process.communicate(timeout=3 * TIMEOUT)[0]
-            assert process.returncode == 0, rest
+            print(rest)
+            assert process.returncode == 0
 
 
 def test_examples_and_the_programs_of_the_readme(manual: Path, member: Member, tmp_path: Path) -> None:

@@ -18,7 +18,7 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	client, err := kvfleet.FromEnv(kvfleet.WithRetries(10 * time.Second))
+	client, err := kvfleet.FromEnv()
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,116 @@
+package kvfleet
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	tenantsPath    = "/api/v1/tenants/"
+	connectTimeout = 2 * time.Second
+)
+
+// connection is the endpoint, token and CA at one moment.
+type connection struct {
+	// apiURL ends with /api/v1.
+	apiURL string
+	token  string
+	// The pools trust one version of the CA. Renewals have their own, so that other calls cannot delay them.
+	calls    *pool
+	renewals *pool
+}
+
+// pool is a transport, and its wrapper from [WithTransport].
+type pool struct {
+	base    *http.Transport
+	wrapped http.RoundTripper
+}
+
+func (c connection) closeIdle() {
+	c.calls.base.CloseIdleConnections()
+	c.renewals.base.CloseIdleConnections()
+}
+
+// createPools uses only HTTP/1.1, so that a Service spreads the requests over its members.
+func (c *credentials) createPools(roots *x509.CertPool) {
+	create := func() *pool {
+		base := &http.Transport{
+			Proxy:               http.ProxyFromEnvironment,
+			DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,
+			TLSClientConfig:     &tls.Config{RootCAs: roots},
+			TLSHandshakeTimeout: 10 * time.Second,
+			MaxIdleConnsPerHost: 100,
+			// A member closes an idle connection after 75 s. A write that races with that has an unknown outcome.
+			IdleConnTimeout: time.Minute,
+		}
+		return &pool{base: base, wrapped: c.wrapTransport(base)}
+	}
+
+	c.current.calls = create()
+	c.current.renewals = create()
+}
+
+// failOver drops the idle connections, which may lead to the same lost member, and selects the next endpoint.
+// It ignores the late failure of an endpoint that the client has already left.
+func (c *credentials) failOver(failed connection) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if failed.apiURL != c.current.apiURL {
+		return
+	}
+
+	c.current.closeIdle()
+	next := slices.Index(c.apiURLs, failed.apiURL) + 1
+	c.current.apiURL = c.apiURLs[next%len(c.apiURLs)]
+}
+
+func (c *credentials) closeConnections() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.current.closeIdle()
+}
+
+// parseEndpoints returns the distinct URLs of /api/v1, and the tenant as it appears in a path.
+func parseEndpoints(texts []string) (apiURLs []string, tenant string, err error) {
+	if len(texts) == 0 {
+		return nil, "", invalid("the list of endpoints is empty: pass the tenant's URL")
+	}
+
+	for _, text := range texts {
+		endpoint, err := parseEndpoint(text)
+		if err != nil {
+			return nil, "", err
+		}
+
+		prefix, named, _ := strings.Cut(endpoint.EscapedPath(), tenantsPath)
+		if len(apiURLs) > 0 && (named != tenant || !strings.HasPrefix(apiURLs[0], endpoint.Scheme+":")) {
+			return nil, "", invalid("the endpoint %q differs from the first: all need the same scheme and tenant", text)
+		}
+		tenant = named
+		if apiURL := endpoint.Scheme + "://" + endpoint.Host + prefix + "/api/v1"; !slices.Contains(apiURLs, apiURL) {
+			apiURLs = append(apiURLs, apiURL)
+		}
+	}
+	return apiURLs, tenant, nil
+}
+
+func parseEndpoint(text string) (*url.URL, error) {
+	text = strings.TrimRight(strings.TrimSpace(text), "/")
+	if strings.HasPrefix(text, "eyJ") {
+		return nil, invalid("the endpoint is a token: pass the tenant's URL")
+	}
+
+	endpoint, err := url.Parse(text)
+	if err == nil && (endpoint.Scheme == "http" || endpoint.Scheme == "https") && endpoint.Host != "" && endpoint.RawQuery == "" {
+		if _, tenant, _ := strings.Cut(endpoint.Path, tenantsPath); tenant != "" && !strings.Contains(tenant, "/") {
+			return endpoint, nil
+		}
+	}
+	return nil, invalid("the endpoint %q is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme", text)
+}

@@ -93,6 +93,8 @@ pub struct Cost {
     pub requests: u64,
     /// Requests that a limit or a quota has refused.
     pub refused: u64,
+    /// The number of times that the tenant's rate limit has refused or delayed a request.
+    pub rate_limited: u64,
     /// Bytes of requests.
     pub received_bytes: u64,
     /// Bytes of responses.
@@ -116,6 +118,7 @@ impl std::ops::AddAssign for Cost {
         self.throttled_us = self.throttled_us.saturating_add(other.throttled_us);
         self.requests = self.requests.saturating_add(other.requests);
         self.refused = self.refused.saturating_add(other.refused);
+        self.rate_limited = self.rate_limited.saturating_add(other.rate_limited);
         self.received_bytes = self.received_bytes.saturating_add(other.received_bytes);
         self.sent_bytes = self.sent_bytes.saturating_add(other.sent_bytes);
         self.log_bytes = self.log_bytes.saturating_add(other.log_bytes);
@@ -140,8 +143,12 @@ pub struct Latency {
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct Signals {
-    /// Requests of all tenants, without long polls and blocking commands.
+    /// Requests of all tenants, without long polls, blocking commands and the time for which a client uploads.
     pub requests: Latency,
+    /// The number of times that the member's timer fired late, because the member did not run.
+    pub stalls: u64,
+    /// The sum of those delays, in microseconds. A request that arrives during a stall waits before `requests` starts to measure it.
+    pub stalled_us: u64,
     /// Flushes of the log.
     pub flush: Latency,
     /// The log's unfinished wait for the disk at the end of the period, in microseconds. A hanging flush is not yet in `flush`.
@@ -164,7 +171,8 @@ pub struct Signals {
     pub cpu_periods: u64,
     /// Periods in which it reached the limit.
     pub cpu_throttled_periods: u64,
-    /// Time for which a limit has stopped the member, summed over the CPUs, in microseconds.
+    /// Time for which a limit has stopped the member, summed over the CPUs, in microseconds. Unlike the periods, it includes the limit
+    /// of a parent cgroup that the member cannot see.
     pub cpu_throttled_us: u64,
     /// Time for which its threads were ready to run but had no CPU, summed over the threads, in microseconds.
     pub cpu_wait_us: u64,
@@ -247,7 +255,7 @@ pub struct SlowRequest {
     pub address: Option<String>,
     /// The bytes of the request and the response.
     pub bytes: u64,
-    /// The whole duration.
+    /// The duration, without the time for which the client uploaded the request.
     pub total_us: u64,
     /// Time in queues, and for reads of other members or the disk.
     pub wait_us: u64,

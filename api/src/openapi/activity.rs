@@ -29,7 +29,7 @@ pub(super) fn schemas() -> Value {
             "caller": text("The credential's subject. Empty if the reader may not see it."),
             "address": nullable("The client's address."),
             "bytes": number("The bytes of the request and the response."),
-            "totalUs": number("The whole duration, in microseconds."),
+            "totalUs": number("The duration without the upload of the body, in microseconds."),
             "waitUs": number("Time in queues, and for reads of other members or the disk."),
             "computeUs": number("CPU time, including a script's."),
             "commitUs": number("Time from the proposal until the write was applied."),

@@ -68,7 +68,7 @@ impl<'a> StreamThrottle<'a> {
             }
             let delay = exceeded.retry_after.min(MAX_RETRY_DELAY);
             tokio::time::sleep(delay).await;
-            request::add_throttled(delay);
+            request::add_rate_limited(delay);
         }
         Ok(())
     }

@@ -133,7 +133,7 @@ impl DataPort {
             method,
             status: response.status().as_u16(),
             code,
-            elapsed: start.elapsed(),
+            elapsed: start.elapsed().saturating_sub(ctx.body.upload_time()),
         };
         ctx.port.metrics.observe(observation);
         let tenants = ctx.port.metrics.tenants();
@@ -147,7 +147,7 @@ impl DataPort {
                 tenant: tenant.to_string(),
                 status: observation.status,
                 code: code.map(Code::as_str),
-                elapsed: observation.elapsed,
+                elapsed: start.elapsed(),
             });
         }
         if let Some(code) = code {

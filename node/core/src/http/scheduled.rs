@@ -66,6 +66,7 @@ fn record(ctx: &RequestContext, meter: &mut RequestMeter, observation: Observati
     meter.add(Tally {
         requests: 1,
         refused: observation.code.is_some_and(is_refusal).into(),
+        rate_limited: observation.is_rate_limited().into(),
         received_bytes: ctx.body.received(),
         ..Tally::default()
     });

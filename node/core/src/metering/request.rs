@@ -32,6 +32,8 @@ struct Measurements {
     unrecorded: Tally,
     compute_ns: u64,
     commit_ns: u64,
+    /// The waits between steps, at the scheduler's gate.
+    queued_ns: u64,
     key: Option<FirstKey>,
     /// The CPU time of the request's blocking threads, which record their cost themselves.
     offloaded_ns: Option<Arc<Locked<u64>>>,
@@ -65,6 +67,7 @@ impl RequestMeter {
             unrecorded: Tally::default(),
             compute_ns: 0,
             commit_ns: 0,
+            queued_ns: 0,
             key: None,
             offloaded_ns: None,
             script_since: None,
@@ -87,6 +90,14 @@ impl RequestMeter {
     pub fn add(&mut self, tally: Tally) {
         if let Some(own) = &mut self.0 {
             own.unrecorded += tally;
+        }
+    }
+
+    /// Adds a wait at the scheduler's gate, before a step.
+    pub fn add_queued(&mut self, time: Duration) {
+        if let Some(own) = &mut self.0 {
+            own.unrecorded.throttled_ns += nanos(time);
+            own.queued_ns += nanos(time);
         }
     }
 
@@ -161,9 +172,22 @@ pub fn add_cpu(time: Duration) {
     });
 }
 
-/// Adds a wait that the scheduler or the rate limit has imposed.
+/// Adds a wait that the scheduler has imposed within a step.
 pub fn add_throttled(time: Duration) {
     update(|request| request.unrecorded.throttled_ns += nanos(time));
+}
+
+/// Adds a wait that the tenant's rate limit has imposed.
+pub fn add_rate_limited(time: Duration) {
+    update(|request| {
+        request.unrecorded.throttled_ns += nanos(time);
+        request.unrecorded.rate_limited += 1;
+    });
+}
+
+/// Returns how long the request has waited between its steps so far.
+pub fn queued() -> Duration {
+    CURRENT.with_borrow(|current| Duration::from_nanos(current.as_ref().map_or(0, |request| request.queued_ns)))
 }
 
 /// Adds the time that a proposal has taken, whatever its outcome.

@@ -14,6 +14,7 @@ pub struct Tally {
     pub throttled_ns: u64,
     pub requests: u64,
     pub refused: u64,
+    pub rate_limited: u64,
     pub received_bytes: u64,
     pub sent_bytes: u64,
     pub log_bytes: u64,
@@ -28,6 +29,7 @@ impl Tally {
         cost.throttled_us = self.throttled_ns / 1_000;
         cost.requests = self.requests;
         cost.refused = self.refused;
+        cost.rate_limited = self.rate_limited;
         cost.received_bytes = self.received_bytes;
         cost.sent_bytes = self.sent_bytes;
         cost.log_bytes = self.log_bytes;
@@ -43,6 +45,7 @@ impl AddAssign for Tally {
         self.throttled_ns += other.throttled_ns;
         self.requests += other.requests;
         self.refused += other.refused;
+        self.rate_limited += other.rate_limited;
         self.received_bytes += other.received_bytes;
         self.sent_bytes += other.sent_bytes;
         self.log_bytes += other.log_bytes;

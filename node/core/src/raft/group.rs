@@ -61,6 +61,8 @@ pub struct GroupLatencies {
     /// Of each batch of applied entries.
     pub apply: LatencyCounts,
     pub read_barrier: LatencyCounts,
+    /// The delays of a timer, while the process did not run.
+    pub process_stalls: LatencyCounts,
     /// By the name of each other member. Empty before [`Group::start_peer_probes`].
     pub peers: BTreeMap<String, RoundTripCounts>,
 }
@@ -319,6 +321,7 @@ impl Group {
             commit: self.parts.core.commit_latency.counts(),
             apply: self.parts.progress.latency.counts(),
             read_barrier: self.parts.core.read_barrier_latency.counts(),
+            process_stalls: self.parts.health.disk.process_stalls.counts(),
             peers: self.parts.round_trips.counts(),
         }
     }

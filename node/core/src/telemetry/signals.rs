@@ -78,7 +78,7 @@ impl SignalSource {
     }
 }
 
-/// A member's totals at one time. Clones share about 4 KiB.
+/// A member's totals at one time. Clones share about 5 KiB.
 #[derive(Clone, Debug, Default)]
 pub struct SignalSample(Arc<SignalTotals>);
 
@@ -109,6 +109,10 @@ impl SignalSample {
         signals.read_barrier = now.group.read_barrier.since(&before.group.read_barrier).summary();
         signals.peers = probed_peers(&now.group.peers, &before.group.peers);
         signals.leader_changes = now.leader_changes.saturating_sub(before.leader_changes);
+
+        let stalls = now.group.process_stalls.since(&before.group.process_stalls);
+        signals.stalls = stalls.count();
+        signals.stalled_us = micros(stalls.sum());
 
         let throttling = now.usage.throttling.since(before.usage.throttling);
         signals.cpu_us = micros(now.usage.cpu.saturating_sub(before.usage.cpu));

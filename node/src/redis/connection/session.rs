@@ -486,7 +486,7 @@ impl<'a> Session<'a> {
             };
             let delay = retry_at.saturating_duration_since(Instant::now());
             self.wire.output.during(tokio::time::sleep_until(retry_at)).await?;
-            request_meter::add_throttled(delay);
+            request_meter::add_rate_limited(delay);
             if self.has_moved() {
                 break;
             }

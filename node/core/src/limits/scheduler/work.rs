@@ -116,10 +116,7 @@ impl Work {
         };
         // An error means that the runtime is shutting down.
         let _ = ready!(Pin::new(&mut queued.released).poll(context));
-        self.meter.add(Tally {
-            throttled_ns: nanos(queued.since.elapsed()),
-            ..Tally::default()
-        });
+        self.meter.add_queued(queued.since.elapsed());
         self.queued = None;
         let wakeup = Wakeup::new(context);
         let waker = Waker::from(Arc::clone(&wakeup));

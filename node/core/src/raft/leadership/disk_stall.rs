@@ -1,4 +1,6 @@
 //! Measures disk stalls on this member, and distinguishes a broken disk from a pause of storage that all members share.
+//!
+//! The same timer measures stalls of the whole process: it fires late if the process does not run.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,6 +9,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::{
     locked::Locked,
     raft::{core::Core, engine::state_machine::progress::ApplyProgress},
+    runtime::latency::LatencyHistogram,
 };
 
 /// Stall duration above which a member should neither lead nor receive requests, if another member's disk works.
@@ -16,6 +19,8 @@ const REPORT_AFTER: Duration = Duration::from_millis(400);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time that one sample adds to a stall. A longer gap means that the process did not run, which is no evidence about the disk.
 const MAX_SAMPLE: Duration = Duration::from_millis(300);
+/// The delay of a sample that counts as a stall of the process. A busy machine causes shorter delays.
+const MIN_PROCESS_STALL: Duration = Duration::from_millis(50);
 
 /// A call that waits for the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +66,7 @@ pub(crate) struct StallMonitor {
     core: Arc<Core>,
     progress: Arc<ApplyProgress>,
     state: Locked<State>,
+    pub(crate) process_stalls: LatencyHistogram,
 }
 
 impl StallMonitor {
@@ -77,6 +83,7 @@ impl StallMonitor {
             core,
             progress,
             state: Locked::new(state),
+            process_stalls: LatencyHistogram::default(),
         }
     }
 
@@ -101,7 +108,11 @@ impl StallMonitor {
         let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
         samples.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            samples.tick().await;
+            let delay = samples.tick().await.elapsed();
+            if delay >= MIN_PROCESS_STALL {
+                self.process_stalls.record(delay);
+            }
+
             let is_stalled = self.current().is_some_and(|stall| stall.duration >= REPORT_AFTER);
             let space = self.core.transport.disk_space();
             space.set_stalled(is_stalled || self.leads_stalled_quorum());

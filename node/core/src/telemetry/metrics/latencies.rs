@@ -33,6 +33,11 @@ pub fn latency_metrics(sample: &SignalSample) -> Vec<MetricSample> {
             "Time for which a linearizable read waits for the read index, and for this member to apply it",
             &totals.group.read_barrier,
         ),
+        MetricSample::histogram(
+            "process_stall_seconds",
+            "Delays of 50 ms or more of a timer, because the member did not run. The latency of requests omits this wait",
+            &totals.group.process_stalls,
+        ),
         MetricSample::histograms(
             "peer_round_trip_seconds",
             "Round trip of a ping to another member, without its disk. The leader pings every member, and the others ping the leader",

@@ -15,7 +15,7 @@ pub struct Observation {
     pub status: u16,
     /// The error code, or `None` for a status below 400.
     pub code: Option<Code>,
-    /// Time from the request head to the response head.
+    /// Time from the request head to the response head, without the waits for the client to send the body.
     pub elapsed: Duration,
 }
 
@@ -23,6 +23,13 @@ impl Observation {
     /// Whether the duration is a latency. On the other routes, the client determines it by its wait time or the size of its data.
     pub fn is_timed(&self) -> bool {
         !matches!(self.route, path::CHANGES | path::EXPORT | path::IMPORT)
+    }
+
+    /// Whether the tenant's rate limit has refused the request. The routes for accounts use the same code for their own limits.
+    pub fn is_rate_limited(&self) -> bool {
+        use path::{AUDIT, LOGIN, LOGOUT, REFRESH, REGISTER, TOKEN, TOKENS, USER, USERS};
+
+        self.code == Some(Code::RateLimited) && ![TOKENS, TOKEN, USERS, USER, AUDIT, REGISTER, LOGIN, REFRESH, LOGOUT].contains(&self.route)
     }
 }
 

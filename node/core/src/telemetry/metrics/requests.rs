@@ -17,7 +17,7 @@ use super::{
 use crate::logging::LogSampler;
 
 const REQUESTS_HELP: &str = "Completed client requests. The code is the error code, or empty. Redis commands have the route redis";
-const DURATION_HELP: &str = "Request latency, from the request headers to the response headers";
+const DURATION_HELP: &str = "Request latency, from the request headers to the response headers, without the upload of the body";
 
 /// The most frequent outcomes of a request for one record. Their series are looked up only once.
 const FREQUENT: [(u16, &str); 3] = [(200, "GET"), (201, "PUT"), (204, "PUT")];

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use kvfleet_api::Code;
 use kvfleet_node_core::metering::{
     key::KeyAccess,
     slow_log::{OperationName, SLOW_THRESHOLD, SlowSample},
@@ -45,15 +46,16 @@ impl Session<'_> {
     /// and otherwise for its first.
     pub(super) fn meter_job(&mut self, job: &Job, start: JobStart) {
         let outcomes = || job.finished.iter().map(|(_, outcome)| outcome.as_ref());
-        let tally = Tally {
+        let mut tally = Tally {
             requests: job.finished.len() as u64,
-            refused: outcomes()
-                .filter(|outcome| outcome.is_err_and(|problem| is_refusal(problem.code)))
-                .count() as u64,
             received_bytes: std::mem::take(&mut self.unmetered_bytes),
             sent_bytes: outcomes().flatten().map(Reply::encoded_size).sum::<usize>() as u64,
             ..Tally::default()
         };
+        for problem in outcomes().filter_map(Result::err) {
+            tally.refused += u64::from(is_refusal(problem.code));
+            tally.rate_limited += u64::from(problem.code == Code::RateLimited);
+        }
         let latency = start.at.map(|at| at.elapsed());
         self.meter.record(tally, latency);
 

@@ -16,7 +16,7 @@ use crate::{
     app::{AccountVerb, SELF_ALIAS, TenantRef},
     auth::{SignedPair, unix_seconds},
     http::{
-        request::{body::RequestBody, context::RequestContext},
+        request::context::RequestContext,
         response::body,
     },
     ingress::caller::{self, Location},
@@ -31,7 +31,7 @@ pub(super) async fn login(ctx: &mut RequestContext) -> Result<Response, Failure>
     port.accounts.count_login(&login.tenant)?;
     // The body has been read and decoded, so the relay or another attempt gets a copy.
     ctx.head.headers.remove(header::CONTENT_ENCODING);
-    ctx.body = RequestBody::new(Body::from(text), &ctx.head.headers);
+    ctx.body.replace(Body::from(text), &ctx.head.headers);
     ctx.named_tenant = Some(login.tenant.clone());
     let routing = ctx.routing();
     let tenant = match caller::locate(port, None, TenantRef::named(&login.tenant), routing, options.deadline).await? {

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness import preload
 from harness.group import Group
 from harness.ports import free_ports
 from harness.programs import background, wait_for
@@ -27,13 +28,11 @@ class Members(Group):
         for ordinal, member in enumerate(self.members):
             member.name = f"{CLUSTER}-s0-{ordinal}"
         self.proxy_ports = dict(zip(self.members, free_ports(3), strict=True))
-        self.disk_library = directory / "slow_disk.so"
 
     @contextlib.contextmanager
     def running(self):
         assert os.access(CPU_CGROUPS / "cpu.cfs_quota_us", os.W_OK), f"the incidents need root, and cgroup v1 at {CPU_CGROUPS}"
         self.directory.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", self.disk_library, HERE / "slow_disk.c"], check=True)
 
         # The priority keeps the proxy from adding delays of its own on a busy machine.
         pairs = [f"{port}:{member.peer}" for member, port in self.proxy_ports.items()]
@@ -52,7 +51,7 @@ class Members(Group):
         return settings | {"members": ",".join(f"{one.name}=127.0.0.1:{port}" for one, port in self.proxy_ports.items())}
 
     def start(self, member):
-        variables = {"LD_PRELOAD": str(self.disk_library), "KVFLEET_SLOW_DISK": str(self.disk_delay_file(member))}
+        variables = {"LD_PRELOAD": str(preload.library("slow_disk")), "KVFLEET_SLOW_DISK": str(self.disk_delay_file(member))}
         member.start(self.command(member), env=os.environ | variables)
         (self.cgroup(member) / "cgroup.procs").write_text(str(member.process.pid))
 

@@ -5,8 +5,11 @@ import random
 import re
 
 import pytest
-from incidents.cluster import TENANTS, running_cluster
+from harness.cli.console import chromium, console, signed_in
+from incidents.cluster import NAMESPACE, TENANTS, running_cluster
+from incidents.members import CLUSTER
 from incidents.staging import staged
+from playwright.sync_api import expect
 
 SEED = int(os.environ.get("KVFLEET_SEED") or random.randrange(1 << 32))
 
@@ -54,6 +57,16 @@ def test_slow_scripts_are_traced_to_their_tenant_and_caller(cluster):
 
     assert (costliest["operation"], costliest["key"], costliest["caller"]) == ("EVAL", culprit.key, "grant:worker")
     assert costliest["computeUs"] > costliest["commitUs"]
+
+
+def test_console_names_a_tenants_scripts_and_shows_all_columns_of_its_cost(cluster):
+    window = {"width": 1280, "height": 900}
+    with chromium() as browser, console(cluster.kv) as running, signed_in(browser, running, viewport=window) as page:
+        page.goto(f"{running.origin}/clusters/{NAMESPACE}/{CLUSTER}")
+        with staged(cluster, "slow_scripts", SEED) as culprit:
+            expect(page.locator(".callout", has_text="Latency:")).to_contain_text(f"{culprit.tenant} runs slow scripts")
+            expect(page.locator("#tenants th")).to_have_count(11)
+            assert page.locator("#tenants .scroll").evaluate("box => box.scrollWidth - box.clientWidth") == 0
 
 
 def test_hot_key_is_named(cluster):

@@ -23,10 +23,19 @@ class Rest:
         self.file.close()
         self.socket.close()
 
-    def __call__(self, method, resource, body=b"", content_type="text/plain", tolerated=()):
-        """Returns the status. It must mean success, an overloaded member or a timeout, or be in `tolerated`."""
+    def __call__(self, method, resource, body=b"", content_type="text/plain", tolerated=(), upload_seconds=0):
+        """Returns the status. It must mean success, an overloaded member or a timeout, or be in `tolerated`.
+
+        The body follows the head after `upload_seconds`.
+        """
         headers = f"{self.headers}Content-Type: {content_type}\r\nContent-Length: {len(body)}\r\n"
-        self.socket.sendall(f"{method} {self.base}/{resource} HTTP/1.1\r\n{headers}\r\n".encode() + body)
+        head = f"{method} {self.base}/{resource} HTTP/1.1\r\n{headers}\r\n".encode()
+        if upload_seconds:
+            self.socket.sendall(head)
+            time.sleep(upload_seconds)
+            self.socket.sendall(body)
+        else:
+            self.socket.sendall(head + body)
 
         status = int(self.file.readline().split()[1])
         length = 0

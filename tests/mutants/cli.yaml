@@ -150,3 +150,17 @@ file: cli/src/operations/placement/progress.rs
 find: entry.phase == MovePhase::Finishing
 replace: entry.phase != MovePhase::Copying
 check: [cargo, test, --locked, -p, kvfleet-cli, --lib, --, "operations::placement"]
+---
+name: a-slow-cluster-is-called-healthy
+proves: kubectl kv does not call a cluster healthy whose clients wait for a member
+file: cli/src/fleet/diagnosis.rs
+find: diagnosis.tenant.is_none() || are_others_slow
+replace: diagnosis.tenant.is_some() && are_others_slow
+check: [cargo, test, --locked, -p, kvfleet-cli, --lib, --, "fleet::diagnosis"]
+---
+name: a-stalling-member-is-called-fast
+proves: the diagnosis counts the time for which a member does not run
+file: cli/src/fleet/diagnosis/evidence.rs
+find: self.signals.stalls >= MIN_STALLS ||
+replace: self.signals.stalls == MIN_STALLS ||
+check: [cargo, test, --locked, -p, kvfleet-cli, --lib, --, "fleet::diagnosis"]

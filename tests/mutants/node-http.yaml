@@ -234,8 +234,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::request:
 name: an-incomplete-snapshot-can-be-resumed
 proves: a stream that ends among its initial records offers no revision to resume from
 file: node/core/src/http/resource/changes/stream.rs
-find: "(!matches!(self.phase, Phase::Records(_)))"
-replace: "(!matches!(self.phase, Phase::Ended))"
+find: "=> states.has_all_records(),"
+replace: "=> states.has_all_records() || true,"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::feeds::interrupted_initial_records"]
 ---
 name: an-unverified-email-matches-a-grant
@@ -276,3 +276,11 @@ file: node/core/src/ingress/tls.rs
 find: '?.peer_port()'
 replace: '?.admin_port()'
 check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "tls::only_a_member_certificate"]
+---
+name: an-upload-counts-as-latency
+proves: a client that sends its body slowly does not make the store look slow
+file: node/core/src/http/handle.rs
+find: start.elapsed().saturating_sub(ctx.body.upload_time())
+replace: start.elapsed()
+prepare: [[make, build]]
+check: [dev/pytest, tests/incidents/test_verdicts.py, -k, slow_uploads]

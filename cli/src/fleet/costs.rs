@@ -16,6 +16,8 @@ const UID_PREFIX: &str = "uid:";
 pub struct TenantNames {
     by_uid: BTreeMap<String, String>,
     flags_by_name: BTreeMap<String, String>,
+    /// Whether the cluster runs without Kubernetes, so that a file defines its tenants.
+    pub has_tenants_file: bool,
 }
 
 impl TenantNames {
@@ -55,6 +57,8 @@ pub struct CostRates {
     pub script_cores: f64,
     pub requests_per_second: f64,
     pub refused_per_second: f64,
+    /// Refusals and delays by the tenant's rate limit.
+    pub rate_limited_per_second: f64,
     pub hottest_key_requests_per_second: f64,
     pub log_bytes_per_second: f64,
     /// The average number of requests that the scheduler or the rate limit is delaying.
@@ -70,6 +74,7 @@ impl CostRates {
         self.script_cores += per_second(cost.script_us) / 1e6;
         self.requests_per_second += per_second(cost.requests);
         self.refused_per_second += per_second(cost.refused);
+        self.rate_limited_per_second += per_second(cost.rate_limited);
         self.log_bytes_per_second += per_second(cost.log_bytes);
         self.throttled_requests += per_second(cost.throttled_us) / 1e6;
     }

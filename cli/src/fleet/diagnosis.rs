@@ -14,10 +14,7 @@ use std::collections::BTreeSet;
 
 use self::evidence::{Level, ShardEvidence};
 pub use self::verdict::{Cause, Diagnosis};
-use super::{
-    costs::TenantNames,
-    page::{micros, percent},
-};
+use super::{costs::TenantNames, page::micros};
 use crate::{metrics::Activity, output};
 
 /// Returns the causes of each shard's latency, the main one first. Without an incident, it returns one entry that says so.
@@ -30,7 +27,7 @@ pub fn diagnose(activity: &Activity, names: &TenantNames) -> Vec<Diagnosis> {
     let shards: Vec<_> = indexes.iter().map(|index| ShardEvidence::of(*index, activity, names)).collect();
     let mut diagnoses = Vec::new();
     for shard in &shards {
-        for mut diagnosis in diagnose_shard(shard, names) {
+        for mut diagnosis in diagnose_shard(shard, names).into_iter().chain(tenants::rate_limits(shard, names)) {
             diagnosis.shard = Some(shard.index);
             if shards.len() > 1 {
                 diagnosis.summary = format!("shard {}: {}", shard.index, diagnosis.summary);
@@ -38,6 +35,7 @@ pub fn diagnose(activity: &Activity, names: &TenantNames) -> Vec<Diagnosis> {
             diagnoses.push(diagnosis);
         }
     }
+    diagnoses.sort_by_key(|diagnosis| diagnosis.cause == Cause::RateLimit);
     if diagnoses.is_empty() {
         diagnoses.push(normal(&shards));
     }
@@ -66,7 +64,7 @@ fn diagnose_shard(shard: &ShardEvidence<'_>, names: &TenantNames) -> Vec<Diagnos
     let has_heavy_requests = has_large_writes || culprits.iter().any(|culprit| culprit.cause == Cause::Scripts);
 
     // Faults that the load does not explain come first.
-    let mut faults = Vec::new();
+    let mut faults = Vec::from_iter(members::stalls(shard));
     let is_limit_secondary = has_heavy_requests || (!culprits.is_empty() && shard.active_tenants() > 1 && !members::has_small_limit(shard));
     if !is_limit_secondary {
         faults.extend(members::cpu_limit(shard));
@@ -93,10 +91,13 @@ fn diagnose_shard(shard: &ShardEvidence<'_>, names: &TenantNames) -> Vec<Diagnos
     if is_limit_secondary && let Some(throttled) = members::cpu_limit(shard) {
         context += &format!("; the load takes {} to the CPU limit", throttled.members.join(", "));
     }
+    let culprit_names: Vec<_> = culprits.iter().map(|culprit| culprit.name).collect();
+    let are_others_slow = shard.is_slow_beside(&culprit_names);
     let mut diagnoses = faults;
     diagnoses.extend(culprits.iter().map(|culprit| culprit.diagnosis(names)));
     for diagnosis in &mut diagnoses {
         diagnosis.evidence += &context;
+        diagnosis.degrades_health = diagnosis.tenant.is_none() || are_others_slow;
     }
 
     if diagnoses.is_empty() && shard.level() == Level::High {
@@ -121,19 +122,18 @@ fn unclear(shard: &ShardEvidence<'_>) -> Diagnosis {
     if shard.members.iter().any(|member| member.signals.leader_changes > 0) {
         facts.push("the primary has just changed".to_owned());
     }
-    if let Some((name, rates)) = shard.tenants.first() {
-        facts.push(format!(
-            "the costliest tenant, {name}, has {} of the cost",
-            percent(shard.share(rates))
-        ));
+    if let Some((name, rates)) = shard.tenants.iter().max_by_key(|(_, rates)| rates.p99_us) {
+        facts.push(format!("the slowest tenant, {name}, has a p99 of {}", micros(rates.p99_us)));
     }
 
-    Diagnosis::new(
+    let mut diagnosis = Diagnosis::new(
         Cause::Unclear,
         "high, but the cause is unclear",
         facts.join(", "),
         "Run this command again in 30s, and see `kubectl kv top`",
-    )
+    );
+    diagnosis.degrades_health = true;
+    diagnosis
 }
 
 fn normal(shards: &[ShardEvidence<'_>]) -> Diagnosis {

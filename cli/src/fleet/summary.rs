@@ -2,6 +2,7 @@
 
 mod backups;
 mod health;
+mod latency;
 mod model;
 mod observed;
 mod reports;
@@ -11,6 +12,6 @@ mod standby;
 pub use self::{
     health::Health,
     model::{BackupSummary, CertificateSummary, ClusterSummary, MemberSummary, ShardSummary, StandbySummary, StandbyTenantSummary},
-    observed::ReadyPods,
+    observed::{ReadyPods, STALE_STATUS},
     resource::list,
 };

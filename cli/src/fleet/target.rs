@@ -149,7 +149,9 @@ impl<'a> Target<'a> {
                 .await
                 .unwrap_or_default();
         }
-        TenantNames::of(listed.items.iter().chain(&others.items))
+        let mut names = TenantNames::of(listed.items.iter().chain(&others.items));
+        names.has_tenants_file = matches!(self.access, Access::Admin(..));
+        names
     }
 
     /// Lists the tenants, or only that of `-t`. An error makes the list incomplete.

@@ -3,7 +3,7 @@
 use k8s_openapi::{api::core::v1::Event, jiff::Timestamp};
 use maud::{Markup, html};
 
-use super::{backups, costs, health, load, moves, observed, standby, tenants};
+use super::{backups, costs, health, load, moves, observed, retained, standby, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -51,10 +51,11 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
 
         let history = data.history(kubernetes, id);
         let sample = load::current(&history);
-        let cluster = &cluster;
-
         let own_tenants = tenants::ClusterTenants::read(data, kubernetes, id, sample);
         let diagnoses = sample.map(|sample| diagnose(&sample.activity, &own_tenants.names));
+        cluster.add_diagnoses(diagnoses.as_deref().unwrap_or_default());
+
+        let cluster = &cluster;
         let is_shown = |event: &Event| is_event_of(event, &id.name) && !cluster.has_outlived(&EventSummary::of(event));
 
         let verdict = &cluster.verdict;
@@ -96,22 +97,27 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
                 (load::missing_members(sample))
             }))
             (own_tenants.panel(None, sample))
+            @if let Some(own) = cluster.retained.as_ref().filter(|own| !own.tenants.is_empty()) { (retained::panel(own)) }
             @if !has_backups { (backups::of_cluster(&backups, cluster)) }
             .columns #details {
-                .stack { (health::conditions(&cluster.conditions)) (details(cluster)) }
+                .stack { (health::conditions(&cluster.conditions, cluster.outdated.is_some())) (details(cluster)) }
                 (health::events(&data.events(kubernetes, &id.namespace), is_shown))
             }
         }
     })
 }
 
-/// Returns the used and the free bytes from the metrics, or else the rounded ones from status.
+/// Returns the used and the free bytes from the metrics, or else the rounded ones from the status of a ready member.
 pub fn member_disk(cluster: &ClusterSummary, member: &MemberSummary, sample: Option<&Sample>) -> (Option<u64>, Option<u64>) {
     let measured = sample.and_then(|sample| sample.members.iter().find(|one| one.name == member.name)?.gauges.as_ref());
     let exact = measured.map(|gauges| (gauges.storage_bytes, gauges.free_bytes));
+    let rounded = (member.ready == Some(true)).then_some((member.storage_bytes, member.free_bytes));
+    // No data directory is empty, so zero is the result of rounding.
     let (used, free) = exact
-        .filter(|(used, _)| used.is_some())
-        .unwrap_or((member.storage_bytes, member.free_bytes));
+        .into_iter()
+        .chain(rounded)
+        .find(|(used, _)| *used > Some(0))
+        .unwrap_or_default();
     // A volume that shares a file system reports the free space of all of it.
     let limit = cluster.volume_bytes.unwrap_or(u64::MAX).saturating_sub(used.unwrap_or(0));
     (used, free.map(|free| free.min(limit)))

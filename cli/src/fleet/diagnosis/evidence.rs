@@ -1,11 +1,13 @@
 //! The metrics of one shard on which the rules operate, and the thresholds of high latency.
 
+use std::collections::BTreeSet;
+
 use kvfleet_api::activity::{Latency, Signals};
 
 use crate::{
     fleet::{
         costs::{self, CostRates, TenantNames, fraction},
-        page::micros,
+        page::{micros, percent},
     },
     metrics::{Activity, OTHER_TENANTS},
 };
@@ -24,6 +26,17 @@ const THROTTLED_SHARE: f64 = 0.2;
 const MIN_THROTTLED_PERIODS: u64 = 10;
 /// The average number of a member's threads that wait for a CPU.
 const STARVED_THREADS: f64 = 0.5;
+/// The period of a CPU limit on Kubernetes.
+const CPU_PERIOD_US: f64 = 100_000.0;
+
+/// The share of the time for which a stalling member does not run.
+const STALLED_SHARE: f64 = 0.1;
+/// A member that has just started has a short period, in which brief stalls have a large share.
+const MIN_STALLED_US: u64 = 2_000_000;
+/// Fewer stalls are an event that is over, unless the requests show it too.
+const MIN_STALLS: u64 = 3;
+/// A lack of CPU time stops at least this many threads during a stall, because each runtime has its own timers.
+const STALLED_THREADS: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
@@ -61,8 +74,13 @@ pub struct MemberEvidence<'a> {
 }
 
 impl MemberEvidence<'_> {
-    /// Includes commits and read barriers, because many fast requests of another kind can hide them.
+    /// The latency that the member's clients see. Its own measurements start only after a stall.
     pub fn level(&self) -> Level {
+        if self.is_stalling() { Level::High } else { self.measured_level() }
+    }
+
+    /// Includes commits and read barriers, because many fast requests of another kind can hide them.
+    fn measured_level(&self) -> Level {
         let signals = self.signals;
         Level::of(signals.requests)
             .max(Level::of(signals.commit))
@@ -74,7 +92,38 @@ impl MemberEvidence<'_> {
     }
 
     pub fn is_throttled(&self) -> bool {
+        self.reaches_visible_limit() || self.cpus_stopped_by_parent() >= THROTTLED_SHARE
+    }
+
+    pub fn reaches_visible_limit(&self) -> bool {
         self.signals.cpu_throttled_periods >= MIN_THROTTLED_PERIODS && self.throttled_share() >= THROTTLED_SHARE
+    }
+
+    /// The average number of CPUs on which the limit of a cgroup that the member cannot see has stopped it.
+    ///
+    /// Such a limit adds throttled time, but no periods. A visible limit explains at most one period on each CPU for each time it is reached.
+    pub fn cpus_stopped_by_parent(&self) -> f64 {
+        let signals = self.signals;
+        let explained_us = signals.cpu_throttled_periods as f64 * CPU_PERIOD_US * f64::from(signals.cpus);
+        (signals.cpu_throttled_us as f64 - explained_us).max(0.0) / 1e6 / self.seconds
+    }
+
+    pub fn stalled_share(&self) -> f64 {
+        (self.signals.stalled_us as f64 / 1e6 / self.seconds).min(1.0)
+    }
+
+    pub fn has_long_stalls(&self) -> bool {
+        self.signals.stalled_us >= MIN_STALLED_US && self.stalled_share() >= STALLED_SHARE
+    }
+
+    pub fn is_stalling(&self) -> bool {
+        self.has_long_stalls() && (self.signals.stalls >= MIN_STALLS || self.measured_level() == Level::High)
+    }
+
+    /// Whether it stalls, and neither a CPU limit nor its waits for a CPU explain that.
+    pub fn has_unexplained_stalls(&self) -> bool {
+        let lacks_cpu = self.is_starved() && self.waiting_threads() >= STALLED_THREADS * self.stalled_share();
+        self.is_stalling() && !self.is_throttled() && !lacks_cpu
     }
 
     pub fn cores(&self) -> f64 {
@@ -98,6 +147,8 @@ pub struct ShardEvidence<'a> {
     pub tenants: Vec<(String, CostRates)>,
     /// The cost of all tenants, including those that the reports do not list.
     cores: f64,
+    /// The tenants with high latency on any member.
+    slow_tenants: BTreeSet<String>,
 }
 
 impl<'a> ShardEvidence<'a> {
@@ -116,8 +167,12 @@ impl<'a> ShardEvidence<'a> {
         let mut tenants = Vec::from_iter(rates);
         tenants.sort_by(|(_, a), (_, b)| b.cores.total_cmp(&a.cores));
 
+        let listed = reports().flat_map(|report| &report.recent.tenants);
+        let slow = listed.filter(|tenant| Level::of(tenant.latency) == Level::High);
+
         ShardEvidence {
             index,
+            slow_tenants: slow.map(|tenant| names.name(&tenant.tenant)).collect(),
             members: members.collect(),
             tenants,
             cores,
@@ -144,6 +199,15 @@ impl<'a> ShardEvidence<'a> {
         self.tenants.iter().filter(|(_, rates)| rates.requests_per_second > 0.0).count()
     }
 
+    /// Whether latency is high for the tenants beside `culprits`. If there are none, the latency of the shard decides.
+    pub fn is_slow_beside(&self, culprits: &[&str]) -> bool {
+        let is_stalling = self.members.iter().any(MemberEvidence::is_stalling);
+        if is_stalling || self.active_tenants() <= culprits.len() {
+            return self.level() == Level::High;
+        }
+        self.slow_tenants.iter().any(|tenant| !culprits.contains(&tenant.as_str()))
+    }
+
     /// Whether a fault of these members delays requests.
     ///
     /// A commit waits for the leader and for the fastest majority. So a minority of followers delays only the requests that it serves.
@@ -165,16 +229,22 @@ impl<'a> ShardEvidence<'a> {
         level_of(true) > level_of(false)
     }
 
-    /// Describes the latency of the slowest member, and that of commits if they are slow.
+    /// Describes the latency of the slowest member, and that of commits if they are slow. Adds the stalls, which neither includes.
     pub fn latency(&self) -> String {
         let slowest = self.members.iter().max_by_key(|member| member.signals.requests.p99_us);
         let describe = |member: &MemberEvidence<'_>| format!("request p99 {} on {}", micros(member.signals.requests.p99_us), member.name);
-        let requests = slowest.map(describe).unwrap_or_default();
+        let mut facts = Vec::from_iter(slowest.map(describe));
 
         let commit = self.leader().map(|leader| leader.signals.commit);
-        match commit.filter(|commit| commit.p50_us >= ELEVATED_MEDIAN_US) {
-            Some(commit) => format!("{requests}, median commit {}", micros(commit.p50_us)),
-            None => requests,
-        }
+        let slow_commit = commit.filter(|commit| commit.p50_us >= ELEVATED_MEDIAN_US);
+        facts.extend(slow_commit.map(|commit| format!("median commit {}", micros(commit.p50_us))));
+        facts.extend(self.stalls());
+        facts.join(", ")
+    }
+
+    /// Describes each member that has not run for a large part of the time.
+    pub fn stalls(&self) -> impl Iterator<Item = String> {
+        let stalled = self.members.iter().filter(|member| member.has_long_stalls());
+        stalled.map(|member| format!("{} did not run for {} of the time", member.name, percent(member.stalled_share())))
     }
 }

@@ -1,4 +1,4 @@
-//! The rules that name a member's CPU, disk, memory or network.
+//! The rules that name a member's CPU, stalls, disk, memory or network.
 
 use std::collections::BTreeMap;
 
@@ -39,9 +39,10 @@ const HEAVY_DISK_READ_BYTES_PER_SECOND: f64 = 2.0 * 1_048_576.0;
 /// Names the members that reach their CPU limit.
 pub fn cpu_limit(shard: &ShardEvidence<'_>) -> Option<Diagnosis> {
     let throttled = delaying(shard, MemberEvidence::is_throttled)?;
-    let worst = throttled
-        .iter()
-        .max_by(|a, b| a.throttled_share().total_cmp(&b.throttled_share()))?;
+    let visible = throttled.iter().filter(|member| member.reaches_visible_limit());
+    let Some(worst) = visible.max_by(|a, b| a.throttled_share().total_cmp(&b.throttled_share())) else {
+        return parent_cpu_limit(&throttled);
+    };
     let limit = worst
         .signals
         .cpu_limit_millis
@@ -56,8 +57,19 @@ pub fn cpu_limit(shard: &ShardEvidence<'_>) -> Option<Diagnosis> {
     Some(blame(diagnosis, &throttled))
 }
 
+fn parent_cpu_limit(throttled: &[&MemberEvidence<'_>]) -> Option<Diagnosis> {
+    let worst = throttled.iter().max_by_key(|member| member.signals.cpu_throttled_us)?;
+    let diagnosis = Diagnosis::new(
+        Cause::CpuLimit,
+        format!("the CPU limit of a parent cgroup throttles {}", label(throttled)),
+        format!("it stops {} on {:.1} CPUs on average", worst.name, worst.cpus_stopped_by_parent()),
+        "Raise or remove the CPU limit of the pod, or of the container or slice in which the member runs",
+    );
+    Some(blame(diagnosis, throttled))
+}
+
 pub fn has_small_limit(shard: &ShardEvidence<'_>) -> bool {
-    let throttled = shard.members.iter().filter(|member| member.is_throttled());
+    let throttled = shard.members.iter().filter(|member| member.reaches_visible_limit());
     throttled
         .filter_map(|member| member.signals.cpu_limit_millis)
         .any(|millis| millis < SMALL_LIMIT_MILLIS)
@@ -82,6 +94,25 @@ pub fn node_cpu(shard: &ShardEvidence<'_>) -> Option<Diagnosis> {
         "Raise spec.resources.requests.cpu, move other workloads off the node, or add a shard",
     );
     Some(blame(diagnosis, &starved))
+}
+
+/// Names the members that stall although they have CPU time. An idle one counts too, because the requests that it forwards are not measured.
+pub fn stalls(shard: &ShardEvidence<'_>) -> Option<Diagnosis> {
+    let stalling: Vec<_> = shard.members.iter().filter(|member| member.has_unexplained_stalls()).collect();
+    let worst = stalling.iter().max_by_key(|member| member.signals.stalled_us)?;
+    let average_us = worst.signals.stalled_us.checked_div(worst.signals.stalls)?;
+    let diagnosis = Diagnosis::new(
+        Cause::Stall,
+        format!("stalls of {}", label(&stalling)),
+        format!(
+            "the clients of {} have waited for {} of {} on average",
+            worst.name,
+            output::count(worst.signals.stalls, "stall"),
+            micros(average_us)
+        ),
+        "Check its node for swapping, memory pressure and pauses of the virtual machine",
+    );
+    Some(blame(diagnosis, &stalling))
 }
 
 /// Names a disk that hangs, or that is much slower than another member's. All members write the same log, so load does not explain that.
@@ -120,9 +151,9 @@ pub fn slow_disks(shard: &ShardEvidence<'_>) -> Option<Diagnosis> {
     disk(shard, &slow)
 }
 
-/// The flushes of a throttled member include its waits for the next period.
+/// The flushes of a throttled or stalling member include the time for which it does not run.
 fn has_reliable_flushes(member: &MemberEvidence<'_>) -> bool {
-    member.signals.flush.count >= MIN_SAMPLES && !member.is_throttled()
+    member.signals.flush.count >= MIN_SAMPLES && !member.is_throttled() && !member.is_stalling()
 }
 
 fn flushing<'a>(shard: &'a ShardEvidence<'a>) -> impl Iterator<Item = &'a MemberEvidence<'a>> {
@@ -287,7 +318,7 @@ fn network(shard: &ShardEvidence<'_>, slow: &[Link<'_>]) -> Option<Diagnosis> {
     Some(diagnosis)
 }
 
-/// Describes the slow disks and links of a shard whose requests they do not delay.
+/// Describes the slow disks and links of a shard whose requests they do not delay, and the stalls that are over.
 pub fn harmless_faults(shard: &ShardEvidence<'_>) -> Vec<String> {
     let disks = shard
         .members
@@ -298,7 +329,7 @@ pub fn harmless_faults(shard: &ShardEvidence<'_>) -> Vec<String> {
         let median = micros(link.probes.round_trip.p50_us);
         format!("a round trip between {} and {} takes {median}", link.leader, link.follower)
     });
-    disks.chain(slow_links).collect()
+    disks.chain(slow_links).chain(shard.stalls()).collect()
 }
 
 /// Returns the members that have a fault, if that fault delays requests.

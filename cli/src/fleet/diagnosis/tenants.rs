@@ -36,10 +36,12 @@ const HOT_KEY_SHARE: f64 = 0.5;
 const HOT_KEY_REQUESTS_PER_SECOND: f64 = 100.0;
 /// The share of its requests that a limit refuses, or the average number that it delays.
 const LIMITED: f64 = 0.1;
+/// One client that waits for `Retry-After` is refused about once per second.
+const RATE_LIMITED_PER_SECOND: f64 = 0.5;
 
 pub struct Culprit<'a> {
     pub cause: Cause,
-    name: &'a str,
+    pub name: &'a str,
     rates: &'a CostRates,
     share: f64,
 }
@@ -101,6 +103,34 @@ fn classify(rates: &CostRates, share: f64, shard: &ShardEvidence<'_>) -> Option<
     (level == Level::High || is_at_cpu_limit).then_some(Cause::RequestRate)
 }
 
+/// Names each tenant that is at its rate limit. The limit protects the other tenants, so this is no fault of the shard.
+pub fn rate_limits(shard: &ShardEvidence<'_>, names: &TenantNames) -> Vec<Diagnosis> {
+    let setting = if names.has_tenants_file {
+        "the tenants file"
+    } else {
+        "the Tenant, or in spec.tenancy of the KvCluster if that sets the limit"
+    };
+    let mut diagnoses = Vec::new();
+    for (name, rates) in &shard.tenants {
+        if rates.rate_limited_per_second < RATE_LIMITED_PER_SECOND {
+            continue;
+        }
+        let mut diagnosis = Diagnosis::new(
+            Cause::RateLimit,
+            format!("tenant {name} is at its rate limit"),
+            format!(
+                "{} refusals (429) or delays per second, at {} requests/s",
+                rate(rates.rate_limited_per_second),
+                rate(rates.requests_per_second)
+            ),
+            format!("If the traffic is intended, raise its rateLimit in {setting}"),
+        );
+        diagnosis.tenant = Some(name.clone());
+        diagnoses.push(diagnosis);
+    }
+    diagnoses
+}
+
 fn per_request(per_second: f64, rates: &CostRates) -> f64 {
     fraction(per_second, rates.requests_per_second)
 }
@@ -126,7 +156,7 @@ impl Culprit<'_> {
                     output::bytes(rates.log_bytes_per_second as u64),
                     output::bytes(per_request(rates.log_bytes_per_second, rates) as u64)
                 ),
-                "send smaller writes, set its rateLimit.bytesPerSecond",
+                "send smaller writes",
             ),
             Cause::HotKey => (
                 "has a hot key",
@@ -134,7 +164,7 @@ impl Culprit<'_> {
                     "one key gets {} of its {requests} requests/s",
                     percent(per_request(rates.hottest_key_requests_per_second, rates).min(1.0))
                 ),
-                "cache or split the key, lower its rateLimit",
+                "cache or split the key",
             ),
             Cause::CostlyRequests => (
                 "sends costly requests",
@@ -142,12 +172,12 @@ impl Culprit<'_> {
                     "{requests} requests/s at {} each",
                     micros(per_request(rates.cores * 1e6, rates) as u64)
                 ),
-                "request less at once, lower its rateLimit",
+                "request less at once",
             ),
             _ => (
                 "sends too many requests",
                 format!("{requests} requests/s for {} of CPU", millicores(rates.cores)),
-                "lower its rateLimit",
+                "cache reads and combine writes",
             ),
         };
 
@@ -155,11 +185,20 @@ impl Culprit<'_> {
             Some(flags) => format!("See `kubectl kv slowlog {flags}`"),
             None => "Ask an administrator which Tenant has this uid".to_owned(),
         };
+        let limit = match self.cause {
+            Cause::LargeWrites => "bytesPerSecond",
+            _ => "requestsPerSecond",
+        };
+        let setting = if names.has_tenants_file {
+            "the tenants file"
+        } else {
+            "spec.tenancy.overrides of the KvCluster"
+        };
         let mut diagnosis = Diagnosis::new(
             self.cause,
             format!("tenant {} {action}", self.name),
             format!("{} of the cost, {detail}", percent(self.share)),
-            format!("{first_step}; {remedy}, or move the tenant to another shard"),
+            format!("{first_step}; {remedy}, or move the tenant to another shard. To throttle it, set its rateLimit.{limit} in {setting}"),
         );
         diagnosis.tenant = Some(self.name.to_owned());
         diagnosis

@@ -35,6 +35,7 @@ impl Shard {
                 "flush": latency(2_000, 3, 8),
                 "commit": if name == "a" { latency(2_000, 6, 14) } else { Latency::default() },
                 "peers": peers.iter().map(peer).collect::<Vec<_>>(),
+                "cpus": 4,
                 "cpuUs": 2 * SECOND_US,
                 "cpuWaitUs": SECOND_US / 5,
                 "dataBytes": 100 * MIB,
@@ -81,12 +82,29 @@ impl Shard {
             signals.cpu_limit_millis = Some(limit_millis);
             signals.cpu_periods = 200;
             signals.cpu_throttled_periods = percent * 2;
+            signals.cpu_throttled_us = percent * 2 * 300_000;
             signals.cpu_wait_us = percent * SECOND_US / 2;
         })
     }
 
     fn starved(self, members: &[usize]) -> Self {
         self.with(members, |signals| signals.cpu_wait_us = 40 * SECOND_US)
+    }
+
+    /// A parent cgroup that the members cannot see stops them on one CPU for `percent` of the time.
+    fn throttled_by_parent(self, members: &[usize], percent: u64) -> Self {
+        self.with(members, |signals| signals.cpu_throttled_us = percent * SECOND_US / 5)
+    }
+
+    fn stalls(self, members: &[usize], count: u64, each_ms: u64) -> Self {
+        self.with(members, |signals| {
+            signals.stalls = count;
+            signals.stalled_us = count * each_ms * 1_000;
+        })
+    }
+
+    fn rate_limited(self, count: u64) -> Self {
+        self.tenant(json!({"name": "eager", "requests": 1_000, "refused": count, "rateLimited": count, "cpuUs": 50_000}))
     }
 
     fn data(self, data_mib: u64, read_mib: u64) -> Self {
@@ -174,7 +192,14 @@ fn cause_and_culprit_follow_from_the_evidence() {
         ("a slow link to a follower without requests", healthy().links(&[C], 50, 52), "None"),
         ("a throttled follower without requests", healthy().throttled(&[C], 100, 90), "None"),
         ("data beyond memory that is served quickly", healthy().data(4_096, 400), "None"),
+        ("a few short stalls", healthy().stalls(all, 19, 100), "None"),
+        ("one stall that is over", healthy().stalls(&[B], 1, 4_000), "None"),
+        ("bursts that reach a parent's CPU limit", healthy().requests(all, 12, 60).throttled_by_parent(all, 19), "None"),
+        ("a few refusals by the rate limit", healthy().rate_limited(9), "None"),
+        ("refusals by a quota", healthy().tenant(json!({"name": "full", "requests": 900, "refused": 800})), "None"),
         // Tenants.
+        ("a tenant at its rate limit", healthy().rate_limited(10), "RateLimit eager"),
+        ("a rate limit does not explain high latency", healthy().slow().rate_limited(800), "Unclear, RateLimit eager"),
         ("large batches", healthy().slow().batches(), "LargeWrites bulk"),
         ("large batches slow all flushes", healthy().slow().batches().flush(all, 40, 200), "LargeWrites bulk"),
         ("large batches slow a follower's flushes", healthy().slow().batches().flush(&[B, C], 40, 200), "LargeWrites bulk"),
@@ -213,6 +238,15 @@ fn cause_and_culprit_follow_from_the_evidence() {
         ("the CPU limit with only one tenant",
             healthy().slow().without_light_tenants().flood(100).throttled(&[A], 1_000, 90), "CpuLimit a"),
         ("a busy node delays flushes and probes", healthy().slow().starved(&[A]).flush(&[A], 14, 150).links(&[B, C], 1, 30), "NodeCpu a"),
+        ("a parent's CPU limit", healthy().slow().starved(&[A]).throttled_by_parent(&[A], 20), "CpuLimit a"),
+        // Stalls.
+        ("a stalling follower with fast requests", healthy().stalls(&[B], 20, 100), "Stall b"),
+        ("stalls delay flushes and probes", healthy().stalls(&[B], 20, 650).flush(&[B], 3, 700).links(&[B], 1, 300), "Stall b"),
+        ("a stalling follower on a busy node",
+            healthy().stalls(&[B], 20, 650).with(&[B], |signals| signals.cpu_wait_us = 15 * SECOND_US), "Stall b"),
+        ("one stall that requests have met", healthy().slow().stalls(&[A], 1, 4_000), "Stall a"),
+        ("a CPU limit causes stalls", healthy().stalls(&[B], 100, 90).throttled(&[B], 50, 95), "CpuLimit b"),
+        ("a busy node causes stalls", healthy().stalls(&[B], 50, 100).starved(&[B]), "NodeCpu b"),
         // Network.
         ("the primary's links", healthy().slow().links(&[B, C], 40, 42), "Network a b c"),
         ("the primary's links on a busy node", healthy().slow().links(&[B, C], 40, 50).starved(all), "Network a b c"),
@@ -232,6 +266,27 @@ fn cause_and_culprit_follow_from_the_evidence() {
     let outcomes = cases.into_iter().map(|(name, shard, expected)| (name, causes(shard), expected));
     let wrong: Vec<_> = outcomes.filter(|(_, actual, expected)| actual != expected).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+#[rustfmt::skip]
+fn health_is_degraded_unless_only_the_culprit_waits() {
+    let healthy = Shard::healthy;
+    let victim = json!({"name": "victim", "requests": 400, "latency": latency(400, 40, 200)});
+    let cases = [
+        ("no incident", healthy(), false),
+        ("a rate limit", healthy().rate_limited(800), false),
+        ("a culprit beside protected neighbours", healthy().slow().batches(), false),
+        ("a culprit that delays a neighbour", healthy().slow().batches().tenant(victim), true),
+        ("the only tenant", healthy().slow().without_light_tenants().flood(100), true),
+        ("a member's fault", healthy().stalls(&[B], 20, 650), true),
+        ("an unclear cause", healthy().slow(), true),
+    ];
+
+    for (name, shard, expected) in cases {
+        let diagnoses = diagnose(&shard.activity(), &TenantNames::default());
+        assert_eq!(diagnoses.iter().any(|diagnosis| diagnosis.degrades_health), expected, "{name}");
+    }
 }
 
 fn lines(activity: &Activity, names: &TenantNames) -> Vec<String> {
@@ -254,6 +309,7 @@ fn tenant_is_named_through_its_uid_if_the_caller_may_list_it() {
     let named = lines(&activity, &TenantNames::of([&tenant])).concat();
     assert!(named.starts_with("tenant shop-lua runs slow scripts: 93% of the cost"), "{named}");
     assert!(named.contains("`kubectl kv slowlog -t lua -n shop`"), "{named}");
+    assert!(named.ends_with("in spec.tenancy.overrides of the KvCluster"), "{named}");
 
     let unnamed = lines(&activity, &TenantNames::default()).concat();
     assert!(unnamed.starts_with("tenant uid:u1 ") && !unnamed.contains("slowlog"), "{unnamed}");

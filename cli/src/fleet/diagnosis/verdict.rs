@@ -14,9 +14,13 @@ pub enum Cause {
     /// Few requests that each need much CPU time, such as scans.
     CostlyRequests,
     RequestRate,
+    /// A tenant's own rate limit refuses or delays its requests.
+    RateLimit,
     Disk,
     CpuLimit,
     NodeCpu,
+    /// A member does not run for a part of the time, although it has CPU time.
+    Stall,
     Network,
     Memory,
     /// Latency is high, and no rule explains it.
@@ -38,6 +42,8 @@ pub struct Diagnosis {
     pub evidence: String,
     /// Empty if there is nothing to do.
     pub remedy: String,
+    /// Whether it delays other clients than those of `tenant`, or all clients of the shard. The cluster is then not healthy.
+    pub degrades_health: bool,
 }
 
 impl Diagnosis {
@@ -50,6 +56,7 @@ impl Diagnosis {
             summary: summary.into(),
             evidence: evidence.into(),
             remedy: remedy.into(),
+            degrades_health: false,
         }
     }
 

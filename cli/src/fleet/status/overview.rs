@@ -5,13 +5,16 @@ use kvfleet_crds::cluster::WindowStatus;
 use super::report::StatusReport;
 use crate::{
     fleet::{
+        diagnosis::Diagnosis,
         page::{Row, Tone, age, or_unknown, relative},
-        summary::{CertificateSummary, ClusterSummary, ShardSummary},
+        quotas::QuotaWarning,
+        summary::{CertificateSummary, ClusterSummary, Health, ShardSummary},
     },
     output,
 };
 
-const SHOWN_QUOTA_WARNINGS: usize = 5;
+/// The number of lines about latency, and of those about quotas.
+const SHOWN_LINES: usize = 5;
 
 /// The tone and the text of a line. `None` omits it.
 type Fact = Option<(Tone, String)>;
@@ -26,13 +29,8 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
         .collect::<Vec<_>>()
         .join("/");
 
-    let mut facts = vec![("Cluster", Some((Tone::Heading, name))), ("Health", health(cluster))];
-    facts.extend(
-        cluster
-            .warnings
-            .iter()
-            .map(|warning| ("Warning", Some((Tone::Warning, warning.clone())))),
-    );
+    let warnings = cluster.warnings.iter();
+    let mut facts = Vec::from_iter(warnings.map(|warning| ("Warning", Some((Tone::Warning, warning.clone())))));
     facts.extend([
         ("Standby", standby(cluster)),
         (
@@ -43,11 +41,8 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
         ),
     ]);
 
-    for diagnosis in &report.diagnoses {
-        let tone = if diagnosis.is_incident() { Tone::Warning } else { Tone::Plain };
-        facts.push(("Latency", Some((tone, diagnosis.to_string()))));
-    }
-    facts.extend(quotas(report).into_iter().map(|fact| ("Quota", Some(fact))));
+    facts.extend(first_lines(report.diagnoses.iter().map(latency)).map(|fact| ("Latency", Some(fact))));
+    facts.extend(first_lines(report.quota_warnings.iter().map(quota)).map(|fact| ("Quota", Some(fact))));
 
     facts.extend([
         ("Members", members(cluster)),
@@ -67,33 +62,42 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
         ("Events", report.missing.get("events").map(|reason| not_listed(reason))),
     ]);
 
+    let head = [("Cluster", Some((Tone::Heading, name))), ("Health", health(cluster, &facts))];
+
     // A fact without a value gets no row.
     let row = |(label, fact): (&str, Fact)| fact.map(|(tone, text)| (tone, vec![format!("{label}:"), text]));
-    facts.into_iter().filter_map(row).collect()
+    head.into_iter().chain(facts).filter_map(row).collect()
 }
 
 fn not_listed(reason: &str) -> (Tone, String) {
     (Tone::Warning, format!("not listed: {reason}"))
 }
 
-fn health(cluster: &ClusterSummary) -> Fact {
+/// The line of a healthy cluster points to any line `below` that needs attention.
+fn health(cluster: &ClusterSummary, below: &[(&str, Fact)]) -> Fact {
     let verdict = &cluster.verdict;
     let since = verdict.since.map(|since| format!(" for {}", age(since))).unwrap_or_default();
+    let has_warnings = below.iter().any(|(_, fact)| matches!(fact, Some((Tone::Warning | Tone::Bad, _))));
+    if verdict.health == Health::Healthy && has_warnings {
+        return Some((Tone::Warning, format!("Healthy{since}, with warnings: {}", verdict.message)));
+    }
     Some((Tone::of(verdict.health), format!("{}{since}: {}", verdict.health, verdict.message)))
 }
 
-fn quotas(report: &StatusReport) -> Vec<(Tone, String)> {
-    let mut lines = Vec::new();
-    for warning in report.quota_warnings.iter().take(SHOWN_QUOTA_WARNINGS) {
-        let tone = if warning.is_reached() { Tone::Bad } else { Tone::Warning };
-        lines.push((tone, warning.message.clone()));
-    }
+fn latency(diagnosis: &Diagnosis) -> (Tone, String) {
+    let tone = if diagnosis.is_incident() { Tone::Warning } else { Tone::Plain };
+    (tone, diagnosis.to_string())
+}
 
-    let hidden = report.quota_warnings.len() - lines.len();
-    if hidden > 0 {
-        lines.push((Tone::Warning, format!("… and {hidden} more; -o json lists all")));
-    }
-    lines
+fn quota(warning: &QuotaWarning) -> (Tone, String) {
+    let tone = if warning.is_reached() { Tone::Bad } else { Tone::Warning };
+    (tone, warning.message.clone())
+}
+
+fn first_lines(lines: impl ExactSizeIterator<Item = (Tone, String)>) -> impl Iterator<Item = (Tone, String)> {
+    let hidden = lines.len().saturating_sub(SHOWN_LINES);
+    let rest = (hidden > 0).then(|| (Tone::Warning, format!("… and {hidden} more; -o json lists all")));
+    lines.take(SHOWN_LINES).chain(rest)
 }
 
 fn standby(cluster: &ClusterSummary) -> Fact {

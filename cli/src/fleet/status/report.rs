@@ -106,6 +106,7 @@ impl StatusReport {
             Some(Err(error)) => vec![Diagnosis::unknown(&error.message)],
             None => Vec::new(),
         };
+        cluster.add_diagnoses(&diagnoses);
 
         // The admin ports have already reported the exact figures.
         if let (Some(Ok(sample)), Access::Kubernetes(_)) = (&sample, &target.access) {

@@ -1,13 +1,22 @@
 //! Summarises a cluster without Kubernetes, from the reports of its members.
 
+use std::time::Duration;
+
 use kvfleet_api::admin::{MemberInfo, MemberReport, MemberState};
+use kvfleet_crds::conditions::Reason;
 use kvfleet_operator::cluster::member_role;
 
 use super::{
     health::{Health, Verdict},
     model::{ClusterSummary, MemberSummary, ShardSummary},
 };
-use crate::connect::{AdminMember, AdminReports};
+use crate::{
+    connect::{AdminMember, AdminReports},
+    output,
+};
+
+/// Higher than the operator's limit, which needs ten seconds of readings. In a single one, a delayed frame looks like a late clock.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(5);
 
 impl ClusterSummary {
     /// A member that was not reached counts as healthy only if its primary reports that it is caught up.
@@ -128,6 +137,19 @@ fn note(report: &MemberReport, info: Option<&MemberInfo>) -> Option<String> {
     Some(note.to_owned())
 }
 
+fn clock_skew(member: &MemberInfo) -> Option<String> {
+    let skew_ms = member.clock_skew_ms?;
+    let distance = Duration::from_millis(skew_ms.unsigned_abs());
+    let direction = if skew_ms > 0 { "ahead of" } else { "behind" };
+    (distance > MAX_CLOCK_SKEW).then(|| {
+        let distance = output::age(distance + Duration::from_millis(500));
+        format!(
+            "the clock of {} is {distance} {direction} the median of the voters' clocks: synchronise the machines' clocks",
+            member.name
+        )
+    })
+}
+
 fn judge(reports: &AdminReports, shard: &ShardSummary) -> Verdict {
     let index = shard.index;
     let members = &shard.members;
@@ -154,6 +176,9 @@ fn judge(reports: &AdminReports, shard: &ShardSummary) -> Verdict {
     if let Some(member) = members.iter().find(|member| member.ready == Some(false) || member.note.is_some()) {
         let message = format!("member {}: {}", member.name, member.note.as_deref().unwrap_or("not ready"));
         return Verdict::new(Health::Degraded, "MemberMissing", message);
+    }
+    if let Some(message) = primary.and_then(|primary| primary.members.iter().find_map(clock_skew)) {
+        return Verdict::new(Health::Degraded, Reason::CLOCK_SKEW.as_str(), message);
     }
     match primary {
         None => Verdict::new(

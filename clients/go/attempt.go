@@ -103,15 +103,16 @@ type exchange struct {
 	ctx     context.Context
 	close   func()
 
-	silence  time.Duration
-	watchdog *time.Timer
+	startedAt time.Time
+	silence   time.Duration
+	watchdog  *time.Timer
 	// connections counts the connections that net/http has used for the request.
 	connections atomic.Int32
 	body        io.Reader
 }
 
 func (c *Client) newExchange(callCtx context.Context, via connection, silence time.Duration) *exchange {
-	x := &exchange{client: c, via: via, callCtx: callCtx, silence: silence}
+	x := &exchange{client: c, via: via, callCtx: callCtx, startedAt: time.Now(), silence: silence}
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { x.connections.Add(1) }}
 	ctx, cancel := context.WithCancel(httptrace.WithClientTrace(callCtx, trace))
 	stop := context.AfterFunc(c.closed, cancel)
@@ -217,7 +218,8 @@ func (x *exchange) broken(err error) error {
 
 // rejected leaves the endpoint if its member is cut off from the leader, or if a proxy cannot reach it.
 func (x *exchange) rejected(err *Error) error {
-	if err.Code == errNoLeader || (err.Code == "" && err.Status >= http.StatusBadGateway) {
+	isCutOff := err.Code == errNoLeader && x.client.credentials.noteNoLeader(x.startedAt)
+	if isCutOff || (err.Code == "" && err.Status >= http.StatusBadGateway) {
 		x.client.credentials.failOver(x.via)
 	}
 	return err

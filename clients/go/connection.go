@@ -14,6 +14,8 @@ import (
 const (
 	tenantsPath    = "/api/v1/tenants/"
 	connectTimeout = 2 * time.Second
+	// maxElection is the time without a leader after which a member counts as cut off from the others.
+	maxElection = 4 * time.Second
 )
 
 // connection is the endpoint, token and CA at one moment.
@@ -66,8 +68,22 @@ func (c *credentials) failOver(failed connection) {
 	}
 
 	c.current.closeIdle()
+	c.noLeaderUntil = time.Time{}
 	next := slices.Index(c.apiURLs, failed.apiURL) + 1
 	c.current.apiURL = c.apiURLs[next%len(c.apiURLs)]
+}
+
+// noteNoLeader records a no-leader response, and reports whether such responses have outlasted an election.
+// The client must not leave a member during an election, because the next endpoint may be the lost leader.
+func (c *credentials) noteNoLeader(sentAt time.Time) (isCutOff bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if sentAt.Sub(c.noLeaderUntil) > maxElection {
+		c.noLeaderFrom = sentAt
+	}
+
+	c.noLeaderUntil = time.Now()
+	return c.noLeaderUntil.Sub(c.noLeaderFrom) >= maxElection
 }
 
 func (c *credentials) closeConnections() {

@@ -34,6 +34,8 @@ type credentials struct {
 	current  connection
 	ca       string
 	loadedAt time.Time
+	// noLeaderFrom and noLeaderUntil span the latest series of no-leader responses.
+	noLeaderFrom, noLeaderUntil time.Time
 }
 
 func loadCredentials(settings config) (*credentials, error) {

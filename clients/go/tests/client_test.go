@@ -110,6 +110,26 @@ func TestRetriesAreOnUnlessDisabled(t *testing.T) {
 	expectError(t, errorOf(withoutRetries.Put(ctx, t.Name(), kvfleet.Text("y"))), kvfleet.ErrOutcomeUnknown)
 }
 
+func TestClientLeavesAMemberWithoutALeaderOnlyAfterAnElection(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	first := newProxy(t)
+	second := newProxy(t)
+	endpoints := []string{endpoint(first.URL, "acme"), endpoint(second.URL, "acme")}
+	client := must(kvfleet.FromEndpoints(endpoints, kvfleet.WithToken(setup.Tokens["acme"])))
+	defer client.Close()
+	noLeader := func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+		http.Error(w, `{"status":503,"code":"no-leader","retryable":true}`, http.StatusServiceUnavailable)
+	}
+
+	first.inject(once(http.MethodPost, noLeader))
+	must(client.Add(ctx, t.Name(), 1))
+	expect(t, second.count(http.MethodPost), 0)
+
+	first.inject(noLeader)
+	expect(t, must(client.Add(ctx, t.Name(), 1)).Value, 2)
+}
+
 type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

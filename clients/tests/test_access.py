@@ -40,6 +40,13 @@ def replace(file, text):
     file.with_suffix(".new").replace(file)
 
 
+def projected_token(issuer_key, account):
+    now = int(time.time())
+    claims = {"iss": ISSUER["url"], "aud": [ISSUER["audience"]], "sub": f"system:serviceaccount:shop:{account}", "exp": now + 600}
+    signed = ".".join(base64url(json.dumps(part).encode()) for part in ({"alg": "RS256", "kid": "1"}, claims))
+    return f"{signed}.{base64url(openssl('dgst', '-sha256', '-sign', issuer_key, stdin=signed.encode()))}"
+
+
 def eventually(call):
     """Returns the result of `call`, true or not, once it raises no error of the client."""
     return wait_for(call.__name__, lambda: [call()], retry_on=(Refused, Unreachable))[0]
@@ -61,7 +68,7 @@ def member(issuer_key):
         modulus = bytes.fromhex(openssl("rsa", "-in", issuer_key, "-noout", "-modulus").decode().partition("=")[2])
         jwks = {"keys": [{"kty": "RSA", "alg": "RS256", "kid": "1", "n": base64url(modulus), "e": "AQAB"}]}
         replace(started.certs / "access.json", json.dumps({"tls": "Optional", "kubernetes": {**ISSUER, "jwks": jwks}}))
-        with Client(tls_endpoint(started), started.tokens["team"], ca=started.certs / "data-ca.crt") as client:
+        with Client(tls_endpoint(started), projected_token(issuer_key, "web"), ca=started.certs / "data-ca.crt") as client:
             eventually(client.whoami)
         yield started
 
@@ -132,10 +139,7 @@ def test_each_connection_trusts_the_last_valid_content_of_the_ca_file(member, tm
 
 def test_projected_token_names_its_tenant_and_is_followed(member, issuer_key, tmp_path):
     def project(account):
-        now = int(time.time())
-        claims = {"iss": ISSUER["url"], "aud": [ISSUER["audience"]], "sub": f"system:serviceaccount:shop:{account}", "exp": now + 600}
-        signed = ".".join(base64url(json.dumps(part).encode()) for part in ({"alg": "RS256", "kid": "1"}, claims))
-        replace(tmp_path / "token", f"{signed}.{base64url(openssl('dgst', '-sha256', '-sign', issuer_key, stdin=signed.encode()))}")
+        replace(tmp_path / "token", projected_token(issuer_key, account))
 
     project("other")
     with Client(tls_endpoint(member), token_file=tmp_path / "token", ca=member.certs / "data-ca.crt") as client:

@@ -16,7 +16,7 @@ check: [dev/pytest, tests/redis/test_large_records.py, -k, slow_export]
 ---
 name: a-stalled-export-keeps-its-view
 proves: a slow client cannot keep all later writes in memory
-file: node/core/src/app/snapshot.rs
+file: node/core/src/app/held_view.rs
 find: "!is_old(view)"
 replace: "!is_old(view) || true"
 prepare: [[make, build]]

@@ -8,16 +8,20 @@
 
 mod pacing;
 mod page;
+mod whole;
 
 use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-pub use self::page::{EventFormat, FeedEvent, FeedPage};
 use self::{
     pacing::{Pacer, Progress},
     page::{INLINE_WORK, PageBuilder},
+};
+pub use self::{
+    page::{EventFormat, FeedEvent, FeedPage},
+    whole::{StreamStep, WholeStates},
 };
 use super::{
     action::{Action, Keys, Verb},
@@ -48,6 +52,10 @@ const ENCODE_TIMEOUT: Duration = Duration::from_secs(30);
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay before a feed tries that again.
 const RECORD_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Time to wait for the changes of a published view. They follow it at once, but wake only the feeds of their tenants.
+const PUBLISH_DELAY: Duration = Duration::from_millis(1);
+/// Staleness of the member's state up to which it is in contact with a leader, unless the election timeout is longer.
+const CONTACT_STALENESS: Duration = Duration::from_secs(2);
 /// Staleness of the member's state at which a feed without changes ends.
 const MAX_STALENESS: Duration = Duration::from_secs(5);
 /// Lower bound of that limit in election timeouts, so that an ordinary election ends no feed.
@@ -71,6 +79,8 @@ pub struct Feed {
     filter: KeyFilter,
     subscriber: Subscriber,
     through: u64,
+    /// The revision at which the feed stops during [`Feed::next_until`].
+    end: Option<u64>,
     pacer: Pacer,
     /// Number of changes to read for the next page. Events are larger than stored changes, so a lagging feed would otherwise read many
     /// changes that do not fit.
@@ -99,6 +109,12 @@ impl App {
         self.count_request(&admission, RateScope::Local)?;
         if let FeedStart::Revision(revision) = start {
             Box::pin(self.unless_moved(principal.claimed_id(), self.wait_for_feed_start(revision, deadline))).await?;
+            if let Some(oldest) = self.views.peek().revision_after_loss(revision) {
+                return Err(failure::compacted(
+                    oldest,
+                    "a rebuild has lost this revision, so the changes after it",
+                ));
+            }
             // This member may have applied a restore in the meantime.
             admission = self.admit_part(principal, action(tenant, &filter), deadline).await?;
         }
@@ -137,6 +153,7 @@ impl App {
             filter,
             subscriber,
             through: through.max(history_start),
+            end: None,
             pacer: Pacer::new(),
             read_ahead: usize::MAX,
             record_at: Instant::now(),
@@ -192,6 +209,13 @@ impl Feed {
         self.through = self.through.max(revision);
     }
 
+    /// Whether this member has recently been in sync with a leader.
+    pub fn is_in_contact(&self) -> bool {
+        let group = &self.app.group;
+        let limit = CONTACT_STALENESS.max(group.election_timeout());
+        group.local_read().is_ok_and(|point| point.age.unwrap_or_default() <= limit)
+    }
+
     /// Checks that the feed can serve its first page, without consuming it. Fails like [`Feed::next`].
     pub async fn probe(&mut self, format: &impl EventFormat) -> Result<(), Failure> {
         let through = self.through;
@@ -228,6 +252,20 @@ impl Feed {
         }
     }
 
+    /// Like [`Feed::next`], but a page is empty only at `end`, which is the revision of a published view. It lists its omitted values.
+    async fn next_until(
+        &mut self,
+        end: u64,
+        limits: ReadLimits,
+        deadline: Instant,
+        format: &impl EventFormat,
+    ) -> Result<FeedPage, Failure> {
+        self.end = Some(end);
+        let page = self.next(limits, deadline, format).await;
+        self.end = None;
+        page
+    }
+
     /// Encodes changes and marks them as delivered. Returns `None` if it had to wait for `share`: it holds no changes meanwhile, so the
     /// caller must read them again.
     async fn build_page(
@@ -239,6 +277,7 @@ impl Feed {
     ) -> Result<Option<FeedPage>, Failure> {
         let is_last = read.is_last;
         let mut builder = self.start_page(read, limits, format).await?;
+        builder.lists_omitted = self.end.is_some();
         builder.encode(INLINE_WORK);
         let memory = self.app.memory(&self.admission);
         loop {
@@ -345,11 +384,12 @@ impl Feed {
         loop {
             self.pacer.wait(deadline).await;
             self.record_read(deadline).await;
-            let page = match self.subscriber.read_cached(&self.filter, self.through, limits) {
+            let mut page = match self.subscriber.read_cached(&self.filter, self.through, limits) {
                 CacheRead::Page(page) => page,
                 CacheRead::Behind => Box::pin(self.read_files(limits)).await?,
                 CacheRead::Closed => return Err(draining()),
             };
+            page.end_at(self.end.unwrap_or(u64::MAX));
             // Check after the read: a view is published before its changes, so it is at least as new as the page.
             self.check_access().await?;
             if !page.changes.is_empty() {
@@ -362,11 +402,15 @@ impl Feed {
             if page.is_last || now >= deadline {
                 self.check_staleness()?;
             }
-            if now >= deadline {
+            if self.end.map_or(now >= deadline, |end| self.through == end) {
                 return Ok(page);
             }
             if page.is_last {
-                let _ = tokio::time::timeout_at(deadline.min(now + ACCESS_CHECK_INTERVAL), self.subscriber.changed()).await;
+                let until = match self.end {
+                    Some(_) => now + PUBLISH_DELAY,
+                    None => deadline.min(now + ACCESS_CHECK_INTERVAL),
+                };
+                let _ = tokio::time::timeout_at(until, self.subscriber.changed()).await;
             }
         }
     }

@@ -367,7 +367,7 @@ impl App {
     }
 
     /// Fills a page by running `read` in a scan slot.
-    async fn fill_page<P: PageSink + Send + 'static, L: Send + 'static>(
+    pub(super) async fn fill_page<P: PageSink + Send + 'static, L: Send + 'static>(
         &self,
         admission: &Admission,
         point: ReadPoint,

@@ -1,23 +1,20 @@
 //! Reads one revision of a key range in many steps, at the pace of a client.
 //!
-//! A view keeps all later writes in memory, so it is released when the member has written too much since. The read then continues on the
-//! current view, if the change history shows that none of the remaining keys has changed. A resumed read starts with the same check.
+//! If the held view has been released, the read continues on the current view, provided that the change history shows no change of the
+//! remaining keys. A resumed read starts with the same check.
 
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::sync::Arc;
 
-use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use kvfleet_api::{export::parts::PART_BYTES, record::Consistency};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{
     action::{Action, Keys, Verb},
     admission::Admission,
     blocking::{acquire_slot, read_in_slot},
     collections::omission::tree_failure,
+    held_view::HeldView,
     memory::memory_exhausted,
     principal::Principal,
     read::{CountAs, PageLimits, PageResult, ReadInfo, ReadOptions},
@@ -28,13 +25,8 @@ use crate::{
     limits::fair_share::Share,
     protocol::problem::Failure,
     raft::ReadPoint,
-    runtime::memory::MemoryBudget,
-    state::{Header, PageSink, ScanPosition, ScanRange, View, Views},
+    state::{Header, PageSink, ScanPosition, ScanRange},
 };
-
-const RELEASE_INTERVAL: Duration = Duration::from_millis(100);
-/// A view also keeps old rows on disk.
-const MAX_VIEW_AGE_MS: u64 = 600_000;
 
 /// Each step is authorised on the current view, and reads the held one.
 pub struct Snapshot {
@@ -47,7 +39,7 @@ pub struct Snapshot {
     checked_revision: Option<u64>,
     /// The read time of the held view.
     now_ms: u64,
-    view: Arc<ArcSwapOption<View>>,
+    view: HeldView,
 }
 
 impl Snapshot {
@@ -61,7 +53,7 @@ impl Snapshot {
             revision,
             checked_revision: revision,
             now_ms: 0,
-            view: Arc::new(ArcSwapOption::empty()),
+            view: HeldView::default(),
         }
     }
 
@@ -126,7 +118,7 @@ impl Snapshot {
         let (admission, current) = app.multi_read_point(&self.principal, &action, self.options, deadline).await?;
         let revision = *self.revision.get_or_insert(current.view.revision());
 
-        if let Some(view) = self.view.load_full() {
+        if let Some(view) = self.view.get() {
             check_not_replaced(admission.tenant(), revision)?;
             let now_ms = self.now_ms;
             return Ok((admission, ReadPoint { view, now_ms, age: None }));
@@ -152,21 +144,6 @@ impl Snapshot {
             min_revision: self.checked_revision,
             count_as: CountAs::Part,
         };
-        self.view = Arc::new(ArcSwapOption::new(Some(Arc::clone(&point.view))));
-        tokio::spawn(release_when_old(Arc::downgrade(&self.view), app.views.clone()));
-    }
-}
-
-/// Runs as a task, because nothing polls the snapshot while its client is stalled. Ends with the snapshot.
-async fn release_when_old(held: Weak<ArcSwapOption<View>>, views: Views) {
-    let is_old = |view: &Arc<View>| {
-        let latest = views.latest();
-        latest.written_bytes().saturating_sub(view.written_bytes()) > MemoryBudget::current().memtables
-            || latest.clock_ms().saturating_sub(view.clock_ms()) > MAX_VIEW_AGE_MS
-    };
-    loop {
-        sleep(RELEASE_INTERVAL).await;
-        let Some(held) = held.upgrade() else { return };
-        held.rcu(|view| view.clone().filter(|view| !is_old(view)));
+        self.view = HeldView::new(Arc::clone(&point.view), &app.views);
     }
 }

@@ -52,6 +52,15 @@ impl ChangePage {
         }
     }
 
+    /// Makes `revision` the end of the feed, if the page reaches it.
+    pub fn end_at(&mut self, revision: u64) {
+        if self.through >= revision {
+            self.changes.retain(|change| change.revision <= revision);
+            self.through = revision;
+            self.is_last = true;
+        }
+    }
+
     pub(super) fn push(&mut self, change: Change) {
         self.bytes += change.bytes();
         self.through = change.revision;

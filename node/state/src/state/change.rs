@@ -78,6 +78,11 @@ impl Change {
         header.is_separate().then_some(header.value)
     }
 
+    /// Whether this is a put that lacks the value of its record.
+    pub fn omits_value(&self) -> bool {
+        self.kind == ChangeKind::Put && self.value.is_none() && Header::decode(&self.header).is_ok_and(|header| !header.is_self_contained())
+    }
+
     /// Returns the header of a put whose value is not in the history, but may still be in the store. See [`Header::has_value_of`].
     pub fn fillable_header(&self) -> Option<Header> {
         if self.kind != ChangeKind::Put || self.value.is_some() {

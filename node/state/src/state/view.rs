@@ -12,6 +12,7 @@ pub(super) mod expired;
 pub(super) mod expiry_index;
 mod long_write;
 mod pages;
+pub(super) mod pending_removals;
 mod prefetch;
 pub(super) mod ranges;
 mod requests;

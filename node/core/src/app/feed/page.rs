@@ -51,6 +51,12 @@ impl FeedEvent {
     }
 }
 
+/// A `put` event without its value.
+pub(super) struct OmittedValue {
+    pub(super) key: Arc<str>,
+    pub(super) revision: u64,
+}
+
 /// A page of changes, with the memory reserved for its response.
 #[derive(Default)]
 pub struct FeedPage {
@@ -60,6 +66,8 @@ pub struct FeedPage {
     pub bytes: u64,
     /// Memory for the response, or `None` if it is small.
     pub share: Option<Share>,
+    /// Empty unless the page leads to a whole state.
+    pub(super) omitted: Vec<OmittedValue>,
 }
 
 impl FeedPage {
@@ -89,6 +97,8 @@ pub(super) struct PageBuilder<F> {
     last_revision: u64,
     /// The revision that the read reached, or `None` if some of its changes were left out.
     read_through: Option<u64>,
+    /// Whether to fill [`FeedPage::omitted`], which decodes each header.
+    pub(super) lists_omitted: bool,
     pub(super) page: FeedPage,
 }
 
@@ -108,6 +118,7 @@ impl<F: EventFormat> PageBuilder<F> {
             event_count: 0,
             last_revision: 0,
             read_through: Some(read.through),
+            lists_omitted: false,
             page: FeedPage {
                 events: Vec::with_capacity(pending.len()),
                 ..FeedPage::default()
@@ -192,6 +203,7 @@ impl<F: EventFormat> PageBuilder<F> {
             } = pending;
             let revision = change.revision;
             let event_count = change.event_count();
+            let omitted = (self.lists_omitted && change.omits_value()).then(|| Arc::clone(&change.key));
             let (size, event) = match encoded {
                 Some(EncodedEvent { text, size }) => (size, FeedEvent::Encoded(text)),
                 None if change.bytes() > MAX_SHARED_BYTES => (self.format.size(&change, None), FeedEvent::Large(Box::new(change))),
@@ -218,6 +230,7 @@ impl<F: EventFormat> PageBuilder<F> {
                 break;
             }
             self.page.events.push(event);
+            self.page.omitted.extend(omitted.map(|key| OmittedValue { key, revision }));
             self.page.bytes += size;
             self.last_revision = revision;
         }

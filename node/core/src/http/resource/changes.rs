@@ -64,8 +64,12 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
     } else {
         // A failure that is known now gets a status: clients reconnect forever to a 200 that ends.
         feed.probe(&format).await?;
-        let records = initial.then(|| stream::InitialScan::new(principal, tenant, feed.filter()));
-        stream::respond(ctx, feed, format, records)
+        let phase = if initial {
+            stream::Phase::initial(feed.filter())
+        } else {
+            stream::Phase::Bookmark
+        };
+        stream::respond(ctx, feed, format, phase)
     };
     let headers = response.headers_mut();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));

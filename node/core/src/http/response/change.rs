@@ -10,7 +10,7 @@ use crate::{
         sink::{ByteCounter, Sink},
         time,
     },
-    state::{Change, ChangeKind, Record},
+    state::{Change, ChangeKind, PendingRemoval, Record},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,8 +23,18 @@ pub(in crate::http) enum FeedFormat {
     Sse,
 }
 
-/// Marks the events that precede the first bookmark of `initial=true`. A client cannot resume from them.
+/// What a bookmark says about the events before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http) enum BookmarkKind {
+    /// They include all changes up to its revision.
+    Progress,
+    /// They give exactly the records at its revision.
+    Whole,
+}
+
+/// Marks the events that give the state of a record instead of a change. A client cannot resume from them.
 const INITIAL_FIELD: &[u8] = b",\"initial\":true";
+const VALUE_OMITTED_FIELD: &[u8] = b",\"value_omitted\":true";
 
 impl EventFormat for FeedFormat {
     fn id(&self) -> u8 {
@@ -61,12 +71,12 @@ fn write(out: &mut impl Sink, format: FeedFormat, change: &Change) {
         write_fields(json, change.kind.name(), Some(&change.key), revision, change.time_ms);
         // An invalid header would have stopped the member when the entry was applied.
         if let Ok(Some(record)) = change.record() {
-            let omitted = record.omission().and(record.paged()).map(|paged| paged.count);
-            let detail = match record.long_list_len().or(omitted) {
-                Some(count) => Detail::List { count },
-                None if change.unchanged_value().is_some() => Detail::NoValue,
-                None => Detail::Full,
-            };
+            let mut detail = Detail::Full;
+            if change.omits_value() {
+                json.put(VALUE_OMITTED_FIELD);
+                let count = record.long_list_len().or(record.paged().map(|paged| paged.count));
+                detail = count.map_or(Detail::NoValue, |count| Detail::List { count });
+            }
             json.put(b",\"item\":");
             item::write(&mut json, &change.key, &record, change.time_ms, detail);
         }
@@ -78,6 +88,9 @@ pub(in crate::http) fn write_record(out: &mut impl Sink, format: FeedFormat, key
     write_event(out, format, None, |mut json| {
         write_fields(json, ChangeKind::Put.name(), Some(key), Some(record.revision), record.updated_at_ms);
         json.put(INITIAL_FIELD);
+        if record.omission().is_some() {
+            json.put(VALUE_OMITTED_FIELD);
+        }
         json.put(b",\"item\":");
         item::write(&mut json, key, record, now_ms, Detail::Full);
     });
@@ -88,10 +101,22 @@ pub(in crate::http) fn max_record_len(key: &str, record: &Record, now_ms: u64) -
     ByteCounter::count(|length| write_record(length, FeedFormat::Sse, key, record, now_ms))
 }
 
+/// Writes that a record is absent, ahead of the change that removes it. The event has the record's revision, so a client that compares
+/// revisions ignores it.
+pub(in crate::http) fn write_removal(out: &mut impl Sink, format: FeedFormat, removal: &PendingRemoval, now_ms: u64) {
+    write_event(out, format, None, |json| {
+        write_fields(json, removal.kind.name(), Some(&removal.key), Some(removal.revision), now_ms);
+        json.put(INITIAL_FIELD);
+    });
+}
+
 /// Writes a bookmark: the revision that the stream has reached.
-pub(in crate::http) fn write_bookmark(out: &mut impl Sink, format: FeedFormat, revision: u64, now_ms: u64) {
+pub(in crate::http) fn write_bookmark(out: &mut impl Sink, format: FeedFormat, kind: BookmarkKind, revision: u64, now_ms: u64) {
     write_event(out, format, Some(revision), |json| {
-        write_fields(json, "bookmark", None, Some(revision), now_ms)
+        write_fields(json, "bookmark", None, Some(revision), now_ms);
+        if kind == BookmarkKind::Whole {
+            json.put(b",\"whole\":true");
+        }
     });
 }
 

@@ -13,13 +13,13 @@ use crate::{
 
 /// Bytes of a JSON response besides its changes.
 const JSON_OVERHEAD: usize = 64;
-/// Time limit for encoding a large batch of changes, or for reading a page of initial records.
+/// Time limit for encoding a large batch of changes, or for reading the initial record of a key.
 pub(super) const WORK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Joins the events of a page, and returns them with their share of memory. A large page is written on another thread.
 pub(super) async fn encode(app: &App, feed: &Feed, format: FeedFormat, batch: FeedPage) -> Result<(Vec<u8>, Option<Share>), Failure> {
     let is_large = batch.is_large();
-    let FeedPage { events, bytes, share } = batch;
+    let FeedPage { events, bytes, share, .. } = batch;
     let through = feed.through();
     let write = move || {
         let mut text = Vec::with_capacity(usize::try_from(bytes).unwrap_or_default() + JSON_OVERHEAD);

@@ -14,13 +14,13 @@ use tokio::time::Instant;
 
 use super::encoding::{WORK_TIMEOUT, encode};
 use crate::{
-    app::{CountAs, Feed, PageLimits, PageResult, Principal, ReadOptions, ScanRequest, history_left_behind},
+    app::{CountAs, Feed, PageLimits, ReadOptions, ScanRequest, StreamStep, WholeStates, history_left_behind},
     changefeed::{KeyFilter, ReadLimits},
     http::{
         request::context::RequestContext,
         response::{
             body,
-            change::{self, FeedFormat},
+            change::{self, BookmarkKind, FeedFormat},
         },
     },
     ingress::{DataPort, caller::explain_end},
@@ -37,38 +37,39 @@ pub(super) const CHUNK_LIMITS: ReadLimits = ReadLimits {
     changes: 1_000,
     bytes: 64 << 10,
 };
-/// Interval of bookmarks on an idle stream. They keep proxies from closing it, and detect a client that has disconnected.
-const BOOKMARK_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The scan of the current records that precedes the changes.
-pub(super) struct InitialScan {
-    principal: Principal,
-    tenant: String,
-    range: ScanRange,
-}
-
-impl InitialScan {
-    pub(super) fn new(principal: Principal, tenant: String, filter: &KeyFilter) -> Self {
-        let end = match filter {
-            KeyFilter::Prefix(_) => None,
-            // No key sorts between a key and this bound.
-            KeyFilter::Key(key) => Some(format!("{key}\0")),
-        };
-        let range = ScanRange {
-            prefix: Some(filter.prefix().to_string()),
-            end,
-            ..ScanRange::default()
-        };
-        InitialScan { principal, tenant, range }
-    }
-}
+/// Interval of bookmarks on an idle stream, which is promised one every 2 s. They let both ends detect a dead connection.
+const BOOKMARK_INTERVAL: Duration = Duration::from_millis(1_900);
+/// Delay before a bookmark is tried again, if the member has no contact with a leader or a long write is in progress.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The content of the next chunk.
-enum Phase {
-    Records(Box<InitialScan>),
+pub(super) enum Phase {
+    /// The initial record of a stream with one key.
+    Record,
     Bookmark,
     Changes,
+    /// The initial records of a prefix, and all that follows them.
+    WholeStates(Box<WholeStates>),
     Ended,
+}
+
+impl Phase {
+    /// Returns the first phase of a stream with `initial=true`.
+    pub(super) fn initial(filter: &KeyFilter) -> Self {
+        match filter {
+            KeyFilter::Key(_) => Phase::Record,
+            KeyFilter::Prefix(prefix) => Phase::WholeStates(Box::new(WholeStates::new(prefix))),
+        }
+    }
+
+    /// A client that resumed from a revision would never get the remaining initial records.
+    fn can_resume(&self) -> bool {
+        match self {
+            Phase::Record => false,
+            Phase::WholeStates(states) => states.has_all_records(),
+            Phase::Bookmark | Phase::Changes | Phase::Ended => true,
+        }
+    }
 }
 
 struct FeedStream {
@@ -79,13 +80,13 @@ struct FeedStream {
     phase: Phase,
 }
 
-pub(super) fn respond(ctx: &RequestContext, feed: Feed, format: FeedFormat, records: Option<InitialScan>) -> Response {
+pub(super) fn respond(ctx: &RequestContext, feed: Feed, format: FeedFormat, phase: Phase) -> Response {
     let stream = FeedStream {
         port: Arc::clone(&ctx.port),
         trace_id: ctx.trace.id().to_owned(),
         feed,
         format,
-        phase: records.map_or(Phase::Bookmark, |records| Phase::Records(Box::new(records))),
+        phase,
     };
     let chunks = futures::stream::unfold(stream, |mut stream| async {
         let chunk = Box::pin(stream.next_chunk()).await?;
@@ -102,12 +103,14 @@ pub(super) fn respond(ctx: &RequestContext, feed: Feed, format: FeedFormat, reco
 impl FeedStream {
     /// Returns the next chunk of the body, or `None` at its end.
     async fn next_chunk(&mut self) -> Option<Bytes> {
-        // A client that resumed from a revision would never get the remaining initial records.
-        let resume = (!matches!(self.phase, Phase::Records(_))).then(|| self.feed.through());
-        let result = match std::mem::replace(&mut self.phase, Phase::Changes) {
-            Phase::Records(records) => Box::pin(self.records(*records)).await,
-            Phase::Bookmark => Ok(self.bookmark()),
-            Phase::Changes => self.changes().await,
+        let resume = self.phase.can_resume().then(|| self.feed.through());
+        let result = match self.phase {
+            Phase::Record => Box::pin(self.record()).await,
+            Phase::Bookmark => {
+                self.phase = Phase::Changes;
+                Ok(self.bookmark(self.feed.through()))
+            }
+            Phase::Changes | Phase::WholeStates(_) => self.events().await,
             Phase::Ended => return None,
         };
         let spent = result.as_ref().map_or(0, |chunk| chunk.len() as u64);
@@ -129,29 +132,66 @@ impl FeedStream {
         Some(end.into())
     }
 
-    fn bookmark(&self) -> Bytes {
+    fn bookmark(&self, revision: u64) -> Bytes {
+        let kind = match self.phase {
+            Phase::WholeStates(_) => BookmarkKind::Whole,
+            _ => BookmarkKind::Progress,
+        };
         let mut line = Vec::new();
-        change::write_bookmark(&mut line, self.format, self.feed.through(), self.port.app.now_ms());
+        change::write_bookmark(&mut line, self.format, kind, revision, self.port.app.now_ms());
         line.into()
     }
 
-    async fn changes(&mut self) -> Result<Bytes, Failure> {
-        let batch = self
-            .feed
-            .next(CHUNK_LIMITS, Instant::now() + BOOKMARK_INTERVAL, &self.format)
-            .await?;
-        if batch.events.is_empty() {
-            return Ok(self.bookmark());
+    /// Waits for the next events, or for the next bookmark.
+    async fn events(&mut self) -> Result<Bytes, Failure> {
+        let mut deadline = Instant::now() + BOOKMARK_INTERVAL;
+        loop {
+            match self.next_step(deadline).await? {
+                StreamStep::Changes(page) => {
+                    let (lines, share) = Box::pin(encode(&self.port.app, &self.feed, self.format, page)).await?;
+                    return Ok(body::chunk(lines, share));
+                }
+                StreamStep::Records(page) => return Ok(body::chunk(page.lines, Some(page.share))),
+                StreamStep::Removals(removals) => {
+                    let now_ms = self.port.app.now_ms();
+                    let mut lines = Vec::new();
+                    for removal in &removals {
+                        change::write_removal(&mut lines, self.format, removal, now_ms);
+                    }
+                    return Ok(lines.into());
+                }
+                StreamStep::Bookmark(revision) if self.feed.is_in_contact() => return Ok(self.bookmark(revision)),
+                StreamStep::Bookmark(_) | StreamStep::Pending => deadline = Instant::now() + RETRY_DELAY,
+            }
         }
-        let (lines, share) = Box::pin(encode(&self.port.app, &self.feed, self.format, batch)).await?;
-        Ok(body::chunk(lines, share))
     }
 
-    /// Returns a page of initial records. The last page ends with a bookmark of the revision that the changes follow.
-    async fn records(&mut self, mut records: InitialScan) -> Result<Bytes, Failure> {
+    async fn next_step(&mut self, deadline: Instant) -> Result<StreamStep<RecordPage>, Failure> {
         let format = self.format;
+        if let Phase::WholeStates(states) = &mut self.phase {
+            let now_ms = self.port.app.now_ms();
+            let new_page = move |share| RecordPage::new(format, now_ms, share);
+            return Box::pin(states.next(&mut self.feed, CHUNK_LIMITS, deadline, &format, new_page)).await;
+        }
+
+        let page = self.feed.next(CHUNK_LIMITS, deadline, &format).await?;
+        if page.events.is_empty() {
+            return Ok(StreamStep::Bookmark(self.feed.through()));
+        }
+        Ok(StreamStep::Changes(page))
+    }
+
+    /// Returns the record of the stream's key, if it exists.
+    async fn record(&mut self) -> Result<Bytes, Failure> {
+        let key = self.feed.filter().prefix();
+        let range = ScanRange {
+            prefix: Some(key.to_string()),
+            // No key sorts between a key and this bound.
+            end: Some(format!("{key}\0")),
+            ..ScanRange::default()
+        };
         let limits = PageLimits {
-            items: CHUNK_LIMITS.changes,
+            items: 1,
             memory: CHUNK_LIMITS.bytes,
         };
         // A local read is at least as new as the feed, because a view is published before the changes that led to it.
@@ -160,46 +200,50 @@ impl FeedStream {
             min_revision: None,
             count_as: CountAs::Part,
         };
-        let new_page = move |now_ms, share| InitialPage {
-            lines: Vec::new(),
-            format,
-            now_ms,
-            share,
-        };
+        let format = self.format;
+        let new_page = move |now_ms, share| RecordPage::new(format, now_ms, share);
+        let admission = self.feed.admission();
+        let request = ScanRequest::list(range, limits);
         let deadline = Instant::now() + WORK_TIMEOUT;
-        let request = ScanRequest::list(records.range.clone(), limits);
-        let listing = self
-            .port
-            .app
-            .scan(&records.principal, &records.tenant, request, options, deadline, new_page)
+        let app = &self.port.app;
+        let read = app
+            .scan(
+                admission.principal(),
+                &admission.tenant().name,
+                request,
+                options,
+                deadline,
+                new_page,
+            )
             .await?;
-        let PageResult { page, next, info } = listing;
-        if matches!(self.feed.filter(), KeyFilter::Key(_)) {
-            // One key is read from one view, so the record already includes all changes up to that view.
-            self.feed.skip_through(info.revision);
-        }
 
-        let mut lines = page.lines;
-        match next {
-            Some(position) => {
-                records.range = records.range.after(position);
-                self.phase = Phase::Records(Box::new(records));
-            }
-            None => change::write_bookmark(&mut lines, format, self.feed.through(), self.port.app.now_ms()),
-        }
-        Ok(body::chunk(lines, Some(page.share)))
+        // The record already includes all changes up to its view.
+        self.feed.skip_through(read.info.revision);
+        self.phase = Phase::Bookmark;
+        Ok(body::chunk(read.page.lines, Some(read.page.share)))
     }
 }
 
-/// Encodes initial records as they are read.
-struct InitialPage {
+/// Encodes current records as they are read.
+struct RecordPage {
     lines: Vec<u8>,
     format: FeedFormat,
     now_ms: u64,
     share: Share,
 }
 
-impl PageSink for InitialPage {
+impl RecordPage {
+    fn new(format: FeedFormat, now_ms: u64, share: Share) -> Self {
+        RecordPage {
+            lines: Vec::new(),
+            format,
+            now_ms,
+            share,
+        }
+    }
+}
+
+impl PageSink for RecordPage {
     fn needs_values(&self) -> bool {
         true
     }

@@ -98,6 +98,15 @@ def test_config_follows_the_tenant(group, tenant):
     refusal = Wire(tenant)("CONFIG SET notify-keyspace-events KEA maxmemory 1")
     assert refusal.startswith("-ERR unknown command 'CONFIG'")
     assert client.config_get()["notify-keyspace-events"] == ""
+    assert client.config_get("slowlog-*") == {"slowlog-log-slower-than": "10000", "slowlog-max-len": "128"}
+
+
+def test_info_has_the_port_of_the_connection_and_an_older_version_than_hello(group, tenant):
+    for member in group.members:
+        client = tenant.through(member).client()
+        info = client.info()
+        assert (info["tcp_port"], info["mem_fragmentation_ratio"], info["redis_version"]) == (member.redis, 1, "7.0.0")
+    assert b"7.4.0" in Wire(tenant)("HELLO 2")
 
 
 def test_wait_agrees_with_the_replicas_of_info(tenant):

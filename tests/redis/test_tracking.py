@@ -220,6 +220,8 @@ def test_rest_writes_invalidate(group, tenant):
     client("EXISTS a1 a2 b")
     assert group.request("DELETE", "keys?prefix=a", tenant.name).is_success
     assert (client.invalidated(), broadcast.invalidated()[:1], elsewhere.invalidated()) == (["a1", "a2"], [ALL], [])
+    assert group.request("DELETE", "keys?all=true", tenant.name).is_success
+    assert (client.invalidated(), broadcast.invalidated()[:1]) == (["b"], [ALL])
 
 
 def test_expiry_invalidates_without_a_command(tenant):
@@ -401,7 +403,7 @@ class TestUnderStress:
             client("GET k")
 
             site.run("restore", "--tenant=acme")
-            assert (client.invalidated(), client("GET k")) == ([ALL], [("$", "old")])
+            assert (client.invalidated(), client("GET k")) == (["k"], [("$", "old")])
             writer("SET k newer")
             assert client.invalidated() == ["k"]
 

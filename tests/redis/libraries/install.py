@@ -8,8 +8,14 @@ import sys
 from pathlib import Path
 
 HERE = Path(__file__).parent
-#: The scripts that an installation needs in addition to the files of jobs/NAME.
-SCRIPTS = {"php": ["unpack-debian"], "rails": ["unpack-debian"], "sidekiq7": ["install-sidekiq"], "sidekiq8": ["install-sidekiq"]}
+#: The files that an installation needs in addition to those of jobs/NAME.
+EXTRA_FILES = {
+    "java": ["../../../docs/api/redis-tracking.md"],
+    "php": ["unpack-debian"],
+    "rails": ["unpack-debian"],
+    "sidekiq7": ["install-sidekiq"],
+    "sidekiq8": ["install-sidekiq"],
+}
 PIP = [[sys.executable, "-m", "venv", "."], ["bin/pip", "install", "--quiet", "--no-compile", "-r", "requirements.txt"]]
 INSTALL = {
     "python": PIP,
@@ -18,7 +24,8 @@ INSTALL = {
     "go": [["go", "build", "-buildvcs=false", "-o", "jobs"]],
     "java": [
         ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib"],
-        ["javac", "-encoding", "UTF-8", "-cp", ".:lib/*", "Jobs.java", "Backlogs.java"],
+        ["sed", "-n", "/^```java/,/^```$/{/^```/!w LettuceCache.java\n}", "redis-tracking.md"],
+        ["javac", "-encoding", "UTF-8", "-cp", ".:lib/*", "Jobs.java", "Backlogs.java", "CacheReader.java"],
     ],
     "juicefs": [["./install"]],
     "php": [["./install"]],
@@ -36,7 +43,7 @@ def has_copy(file, directory):
 def installed(name):
     """Returns a directory with the sources and the libraries of an entry of INSTALL."""
     directory = Path(os.environ["CARGO_TARGET_DIR"], "redis-libraries", name)
-    sources = [file for file in HERE.glob(f"jobs/{name}/*") if file.is_file()] + [HERE / script for script in SCRIPTS.get(name, [])]
+    sources = [file for file in HERE.glob(f"jobs/{name}/*") if file.is_file()] + [HERE / extra for extra in EXTRA_FILES.get(name, [])]
     if (directory / "installed").exists() and all(has_copy(file, directory) for file in sources):
         return directory
     if directory.exists():

@@ -1,4 +1,4 @@
-"""rueidis and valkey-go serve reads from their client-side caches, and drop the entries that change.
+"""Clients serve reads from their client-side caches, and drop the entries that change.
 
 The job `CLIENT-read` reads the key on each line of its input through the cache. It prints `hit VALUE`, `miss VALUE` or `error MESSAGE`.
 Its entries do not expire, so only an invalidation or a closed connection lets it see a new value.
@@ -15,7 +15,7 @@ from harness.redis_group import RedisGroup
 
 from .install import installed
 
-pytestmark = pytest.mark.parametrize("library", ["rueidis", "valkey-go"])
+pytestmark = pytest.mark.parametrize("library", ["rueidis", "valkey-go", "redis-py", "jedis", "lettuce"])
 
 
 class Reader:
@@ -32,14 +32,25 @@ class Reader:
         wait_for(f"{value} as the cached value of {key}", lambda: self.read(key) == f"hit {value}")
 
 
+def program(library):
+    match library:
+        case "redis-py":
+            return [installed("python") / "bin/python", installed("python") / "jobs.py"]
+        case "jedis" | "lettuce":
+            return ["java", "-cp", f"{installed('java')}:{installed('java')}/lib/*", "CacheReader"]
+    return [installed("go") / "jobs"]
+
+
 @contextlib.contextmanager
 def reading(library, server):
     options = {"env": os.environ | {"REDIS_URL": server.url}, "stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    with background([installed("go") / "jobs", f"{library}-read"], **options) as process:
+    with background([*program(library), f"{library}-read"], **options) as process:
         yield Reader(process)
 
 
-def test_caches_follow_every_change(library, server):
+def test_caches_follow_every_change(library, server, request):
+    if library in ("redis-py", "jedis") and request.node.callspec.params["server"] == "reference":
+        pytest.skip("the library does not cache with Redis 7.0")
     writer = server.client()
     changes = [
         (lambda: writer.set("price", 1), 1),
@@ -71,7 +82,7 @@ def test_cache_follows_rest_writes_of_only_its_tenant(library, group, new_tenant
 
 
 def test_caches_follow_changes_across_a_failover(library, tmp_path):
-    installed("go")
+    program(library)
     with RedisGroup(tmp_path) as group, contextlib.ExitStack() as stack:
         tenant = group.new_tenant()
         readers = [stack.enter_context(reading(library, tenant.through(member))) for member in group.members]

@@ -12,7 +12,8 @@ use crate::runtime::latency::micros;
 
 /// The duration from which a request is slow. It is Redis's default.
 pub const SLOW_THRESHOLD: Duration = Duration::from_millis(10);
-const MAX_ENTRIES: usize = 128;
+/// The number of slow requests that a tenant keeps, if it has the memory.
+pub const MAX_ENTRIES: usize = 128;
 /// An entry that is older than this is removed first, however slow it was.
 const PROTECTED_MS: u64 = 15 * 60 * 1_000;
 /// A subject with many grants is cut at this length.

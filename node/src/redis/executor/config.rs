@@ -1,6 +1,7 @@
 //! CONFIG, which shows the tenant's settings under the names that Redis has for them.
 
 use bytes::Bytes;
+use kvfleet_node_core::metering::slow_log;
 use kvfleet_redis::{
     command::{help, unknown_command},
     escape::DATABASES,
@@ -34,6 +35,8 @@ impl Context<'_> {
             ("maxmemory-policy", eviction_policy(&self.overlay.tenant).to_owned()),
             ("proto-max-bulk-len", limits.max_value_size.to_string()),
             ("save", String::new()),
+            ("slowlog-log-slower-than", slow_log::SLOW_THRESHOLD.as_micros().to_string()),
+            ("slowlog-max-len", slow_log::MAX_ENTRIES.to_string()),
             ("timeout", "0".to_owned()),
             (NOTIFICATIONS, self.notification_flags()),
         ];

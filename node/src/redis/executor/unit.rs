@@ -138,13 +138,7 @@ impl Context<'_> {
         match server {
             Server::Select => select(&mut self.database, arguments),
             Server::Unwatch => Ok(Reply::OK),
-            Server::Info => {
-                Ok(self
-                    .state
-                    .info
-                    .lock()
-                    .reply(&self.state.app, self.overlay, &self.state.shared, self.principal, arguments)?)
-            }
+            Server::Info => Ok(self.state.info.lock().reply(self, arguments)?),
             Server::Command => command::describe(self, arguments),
             Server::Config => self.config(call),
             Server::Acl if call.subcommand().0 == "WHOAMI" => Ok(Reply::bulk(self.client.connection.state.lock().user.clone())),

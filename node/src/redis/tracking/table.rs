@@ -255,9 +255,6 @@ impl Table {
         if !self.advance(*revision) {
             return;
         }
-        if prefix.is_empty() {
-            return self.invalidate_all();
-        }
 
         let from_prefix = self.entries.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
         let keys = from_prefix.map(|(key, _)| key).take_while(|key| key.starts_with(prefix.as_str()));

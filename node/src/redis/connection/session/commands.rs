@@ -314,7 +314,8 @@ impl Session<'_> {
         self.name = greeting.name.unwrap_or_else(|| self.name.clone());
         let fields = [
             ("server", Reply::bulk("redis")),
-            ("version", Reply::bulk("7.0.0")),
+            // redis-py and Jedis cache only from this version on. INFO reports 7.0 (docs/internals/adr/0074).
+            ("version", Reply::bulk("7.4.0")),
             ("proto", Reply::Integer(if protocol == Protocol::Resp3 { 3 } else { 2 })),
             ("id", Reply::Integer(self.client.connection.id.cast_signed())),
             ("mode", Reply::bulk("standalone")),

@@ -20,6 +20,7 @@ from django.contrib.sessions.backends.cache import SessionStore
 from django.core.cache import cache
 from flask_limiter import Limiter
 from flask_session import Session
+from redis.cache import CacheConfig
 
 TIMEOUT = 90
 HOUR = 3600
@@ -214,6 +215,22 @@ def write():
         time.sleep(0.002)
 
 
+def read_through_cache():
+    """Implements the job `read`, which test_client_caches.py describes."""
+    client = redis.from_url(os.environ["REDIS_URL"], protocol=3, cache_config=CacheConfig(), decode_responses=True)
+    entries = client.get_cache().collection
+    for line in sys.stdin:
+        before = list(entries.values())
+        try:
+            # redis-py does not cache a GET of an absent key.
+            (value,) = client.mget(line.strip())
+        except redis.RedisError as error:
+            print("error", error, flush=True)
+            continue
+        newest = next(reversed(entries.values()), None)
+        print("hit" if any(entry is newest for entry in before) else "miss", value or "nil", flush=True)
+
+
 JOBS = {
     "flask-session": flask_session,
     "flask-limiter": flask_limiter,
@@ -223,6 +240,7 @@ JOBS = {
     "celery": celery_tasks,
     "huey": huey_tasks,
     "channels": lambda: asyncio.run(channels_chat()),
+    "redis-py-read": read_through_cache,
     "write": write,
 }
 JOBS[sys.argv[1]]()

@@ -5,6 +5,7 @@ import os
 import queue
 import re
 import subprocess
+import sys
 import threading
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -12,6 +13,7 @@ from pathlib import Path
 from harness.programs import ROOT, TIMEOUT, background
 
 GO_CLIENT = ROOT / "clients/go"
+CONTENDERS = Path(__file__).with_name("contenders")
 
 
 def code(heading: str, language: str, manual: Path = ROOT) -> str:
@@ -37,6 +39,16 @@ def build_go(directory: Path, *sources: str) -> Path:
     run("go", "vet", ".")
     run("go", "build", "-o", "program", ".")
     return directory / "program"
+
+
+def contender_commands(directory: Path) -> dict[str, list[str | Path]]:
+    """Returns the command of each kind of contender. test_contention.py describes their arguments and input."""
+    return {
+        "go": [build_go(directory, (CONTENDERS / "contender.go").read_text())],
+        "blocking": [sys.executable, CONTENDERS / "blocking.py"],
+        "asyncio": [sys.executable, CONTENDERS / "asynchronous.py"],
+        "rust": [Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"), "debug/examples/lock")],
+    }
 
 
 class Program:

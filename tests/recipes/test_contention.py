@@ -5,6 +5,7 @@ A contender is a program with the arguments KEY, HOLDER and TTL_SECONDS. It answ
     acquire      waits for the lock                            acquired FENCING_NUMBER
     check        asks the client whether the lock is held      held, or lost
     write        writes without a check                        the fencing number
+    count        adds 1 to KEY/count, fenced by the lock       counted
     await-loss   waits for the client's notification           notified
     release      releases the lock                             released, or failed
 
@@ -17,16 +18,14 @@ import os
 import random
 import signal
 import sqlite3
-import sys
 import threading
 import time
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import dataclass
-from pathlib import Path
 
-from harness.programs import ROOT, TIMEOUT
+from harness.programs import TIMEOUT
 from harness.sizes import scaled
-from recipes.programs import Program, build_go, code, running
+from recipes.programs import Program, code, contender_commands, running
 from recipes.service import Service, three_members
 
 SEED = int(os.environ.get("KVFLEET_SEED") or random.randrange(1 << 32))
@@ -38,7 +37,6 @@ LONG_HOLDS = scaled(quick=0, full=1)
 TTL = 2
 #: The kind of each contender.
 KINDS = {"go-1": "go", "go-2": "go", "blocking": "blocking", "asyncio": "asyncio", "rust-1": "rust", "rust-2": "rust"}
-CONTENDERS = Path(__file__).with_name("contenders")
 
 
 @dataclass
@@ -215,12 +213,7 @@ def stale_writes(writes: list[Write]) -> list[Write]:
 
 def test_holders_exclude_each_other_and_the_store_rejects_stale_writes(tmp_path, tmp_path_factory):
     print(f"KVFLEET_SEED={SEED}")
-    commands = {
-        "go": [build_go(tmp_path_factory.mktemp("go"), (CONTENDERS / "contender.go").read_text())],
-        "blocking": [sys.executable, CONTENDERS / "blocking.py"],
-        "asyncio": [sys.executable, CONTENDERS / "asynchronous.py"],
-        "rust": [Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"), "debug/examples/lock")],
-    }
+    commands = contender_commands(tmp_path_factory.mktemp("go"))
 
     with three_members(tmp_path) as service, service.client("other") as other, contextlib.ExitStack() as stack:
         neighbour = other.put("lock", "of another tenant")

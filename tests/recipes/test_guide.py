@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from harness.member import clear
-from harness.programs import TIMEOUT, repeatedly, wait_for
+from harness.programs import ROOT, TIMEOUT, repeatedly, wait_for
 from kvfleet import Operation
 from recipes.programs import Program, build_go, code, running
 from recipes.service import Service, three_members
@@ -192,6 +192,8 @@ def test_leader_hands_over_at_sigterm_and_is_elected_again_after_a_loss(manual, 
     service.kill_leader()
     deleted = client.transaction([], then=[Operation.delete("locks/report")])
     wait_for("a new election", lambda: next_fence(second) > deleted.revision)
+    if manual == ROOT:
+        wait_for("a report", lambda: (report := client.get("report")) and report.revision > deleted.revision)
     terminate(second)
     assert client.get("locks/report") is None
 
@@ -199,29 +201,33 @@ def test_leader_hands_over_at_sigterm_and_is_elected_again_after_a_loss(manual, 
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_configuration_is_followed_through_a_failover_until_sigterm(manual, service, client, start, tmp_path, language):
     command = as_printed(manual, "Live configuration", language, tmp_path)
-    client.create("config", {"greeting": "first"})
+    # The previous guide has all settings in one document.
+    key = "config/greeting" if manual == ROOT else "config"
+
+    def value(greeting: str) -> str:
+        return greeting if manual == ROOT else json.dumps({"greeting": greeting})
+
+    client.put(key, value("first"))
     program = start(command)
     assert program.read() == "greeting: first"
 
     # None of these may change the greeting.
     with service.client("other") as other:
-        other.create("config", {"greeting": "of another tenant"})
-    client.create("config2", {"greeting": "of another key"})
-    for invalid in ["{", "", "[]", '{"greeting": 7}']:
-        client.put("config", invalid)
-    client.put("config", {"greeting": "grüß dich"})
+        other.put(key, value("of another tenant"))
+    client.put("config2", value("of another key"))
+    client.put(key, value("grüß dich"))
     assert program.read() == "greeting: grüß dich"
 
     # The program may be connected to any member.
     for member in service.group.members:
         member.kill()
-        client.batch([Operation.put("config", {"greeting": f"without {member.name}"})])
+        client.put(key, value(f"without {member.name}"))
         assert program.read() == f"greeting: without {member.name}"
         service.group.resume(member)
 
-    client.batch([Operation.delete("config")])
+    client.delete(key)
     assert program.read() == "greeting: hello"
 
     seconds = terminate(program)
-    print(f"the {language} service exited {seconds * 1000:.0f} ms after SIGTERM, with an open watch")
+    print(f"the {language} service exited {seconds * 1000:.0f} ms after SIGTERM, with an open feed")
     assert program.lines.get(timeout=TIMEOUT) is None

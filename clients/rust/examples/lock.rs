@@ -9,12 +9,13 @@
 //! | `acquire` | `acquired` and the fencing number, once the lock is free |
 //! | `check` | `held` or `lost` |
 //! | `write` | the fencing number that a write to the protected resource would carry, even after a loss |
+//! | `count` | `counted`, after a write to the counter `KEY/count` that is fenced by the lock |
 //! | `await-loss` | `notified`, once the lock is lost |
 //! | `release` | `released` or `failed` |
 
 use std::{env, io, time::Duration};
 
-use kvfleet_client::data::{Client, LockGuard, LockOptions};
+use kvfleet_client::data::{ClientBuilder, LockGuard, LockOptions, Operation};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -25,8 +26,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let ttl = Duration::try_from_secs_f64(ttl.parse()?)?;
     let options = LockOptions::default().with_holder(holder).with_ttl(ttl);
 
-    let variable = |name: &str| env::var(name).map_err(|_| format!("{name} is not set: see the top of clients/rust/examples/lock.rs"));
-    let client = Client::new(&variable("KVFLEET_ENDPOINT")?, &variable("KVFLEET_TOKEN")?)?;
+    let client = ClientBuilder::from_env()?.build()?;
 
     // Reading blocks only the main thread. The renewal runs on a worker thread of the runtime.
     let mut guard: Option<LockGuard> = None;
@@ -38,6 +38,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             }
             ("check", Some(guard)) => println!("{}", if guard.is_held() { "held" } else { "lost" }),
             ("write", Some(guard)) => println!("{}", guard.fencing_number()),
+            ("count", Some(guard)) => {
+                let add = Operation::add(format!("{key}/count"), 1);
+                client.batch_if(&[guard.condition()], &[add]).await?;
+                println!("counted");
+            }
             ("await-loss", Some(guard)) => {
                 guard.lost().await;
                 println!("notified");
@@ -49,7 +54,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
                     println!("failed");
                 }
             },
-            _ => return Err("expected `acquire`, and then `check`, `write`, `await-loss` or `release`".into()),
+            _ => return Err("expected `acquire`, and then `check`, `write`, `count`, `await-loss` or `release`".into()),
         }
     }
     Ok(())

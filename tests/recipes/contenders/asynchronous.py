@@ -3,7 +3,7 @@
 import asyncio
 import sys
 
-from kvfleet import AsyncClient
+from kvfleet import AsyncClient, Operation
 
 
 async def main(key: str, holder: str, ttl: str) -> None:
@@ -18,6 +18,9 @@ async def main(key: str, holder: str, ttl: str) -> None:
                     print("held" if lock.held else "lost")
                 case "write":
                     print(lock.fencing_number)
+                case "count":
+                    await client.batch([Operation.add(f"{key}/count", 1)], checks=[lock.check])
+                    print("counted")
                 case "await-loss":
                     await lock.lost.wait()
                     print("notified")

@@ -2,7 +2,7 @@
 
 import sys
 
-from kvfleet import Client
+from kvfleet import Client, Operation
 
 
 def main(key: str, holder: str, ttl: str) -> None:
@@ -17,6 +17,9 @@ def main(key: str, holder: str, ttl: str) -> None:
                     print("held" if lock.held else "lost")
                 case "write":
                     print(lock.fencing_number)
+                case "count":
+                    client.batch([Operation.add(f"{key}/count", 1)], checks=[lock.check])
+                    print("counted")
                 case "await-loss":
                     lock.lost.wait()
                     print("notified")

@@ -41,6 +41,11 @@ func main() {
 			}
 		case "write":
 			fmt.Println(lock.Fence())
+		case "count":
+			if _, err := client.Batch(ctx, []kvfleet.Op{kvfleet.OpAdd(key+"/count", 1)}, kvfleet.If(lock.Condition())); err != nil {
+				log.Fatal(err)
+			}
+			fmt.Println("counted")
 		case "await-loss":
 			<-lock.Context().Done()
 			fmt.Println("notified")

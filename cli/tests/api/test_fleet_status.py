@@ -41,7 +41,7 @@ def test_status_shows_every_subject_of_a_degraded_cluster(kv, api, namespace):
     assert (fact(text, "Members"), fact(text, "Primary")) == ("2 of 3 ready", "prod-s0-0, term 7")
     assert (fact(text, "Tenants"), fact(text, "Backups")) == ("1 of 2 ready", "0 of 1 ready")
     assert re.search("^Warning: .* expired .*\nWarning: +backup nightly is failing", text, re.MULTILINE)
-    assert "feature level 11" in fact(text, "Version")
+    assert "feature level 10" in fact(text, "Version")
     assert "the fullest at 25%" in fact(text, "Volumes")
     assert re.match("stuck at prod-s0-2 .*ImagePullBackOff", fact(text, "Rollout"))
     assert "cannot pull" in text

@@ -16,6 +16,7 @@ use crate::{
         page::{Page, Row, Tone, age, number, or_unknown, relative, share},
         quotas::QuotaWarning,
         related::{EventSummary, Readiness, TenantSummary},
+        retained::RetainedData,
         summary::{BackupSummary, ClusterSummary, ShardSummary},
     },
     output,
@@ -65,6 +66,18 @@ pub fn page(report: &StatusReport) -> Page {
         );
     }
     note_hidden(&mut page, tenants.len().saturating_sub(SHOWN_TENANTS));
+
+    if let Some(retained) = cluster.retained.as_ref().filter(|_| report.tenant.is_none()) {
+        let rows = retained.tenants.iter().take(SHOWN_TENANTS).map(retained_data).collect();
+        page.section(&["RETAINED", "FORMER OWNER", "SHARD", "STORAGE", "AGE"], rows);
+        note_hidden(&mut page, retained.tenants.len().saturating_sub(SHOWN_TENANTS));
+        if retained.unlisted > 0 {
+            page.line(
+                Tone::Plain,
+                format_args!("… and {} smaller ones that status omits", retained.unlisted),
+            );
+        }
+    }
 
     let rows = cluster.backups.iter().flatten().map(backup).collect();
     page.section(&["BACKUP", "LAST FULL", "LAST DRILL", "LAG", "STATE"], rows);
@@ -161,6 +174,17 @@ fn tenant(tenant: &TenantSummary) -> Row {
         state,
     ];
     (if QuotaWarning::of(tenant).is_some() { Tone::Warning } else { tone }, cells)
+}
+
+fn retained_data(data: &RetainedData) -> Row {
+    let cells = vec![
+        data.name.clone(),
+        data.owner.clone(),
+        data.shard.to_string(),
+        output::bytes(data.bytes),
+        age(data.since),
+    ];
+    (Tone::Plain, cells)
 }
 
 fn backup(backup: &BackupSummary) -> Row {

@@ -15,6 +15,7 @@ use crate::{
     fleet::{
         moves::MoveSummary,
         related::{EventSummary, Readiness},
+        retained::RetainedSummary,
     },
     metrics::Sample,
 };
@@ -59,6 +60,8 @@ pub struct ClusterSummary {
     pub placement: Vec<Pin>,
     /// Blocked moves first.
     pub moves: Vec<MoveSummary>,
+    /// `None` without Kubernetes.
+    pub retained: Option<RetainedSummary>,
     /// Set by `add_backups`. `None` without Kubernetes, or if they cannot be listed.
     pub backups: Option<Vec<BackupSummary>>,
     /// Set by `add_standbys`. `None` without Kubernetes, or if they cannot be listed.

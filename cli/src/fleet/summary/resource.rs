@@ -20,7 +20,7 @@ use super::{
 use crate::{
     connect::{Kubernetes, Scope},
     error::Result,
-    fleet::moves::MoveSummary,
+    fleet::{moves::MoveSummary, retained::RetainedSummary},
 };
 
 /// The operator renews a certificate long before this.
@@ -95,6 +95,7 @@ impl ClusterSummary {
             shards,
             placement: spec.tenancy.placement.clone(),
             moves,
+            retained: Some(RetainedSummary::of(status)),
             initial_restore: status.initial_restore.clone(),
             read_only: Some(spec.maintenance.read_only),
             ..ClusterSummary::of_metadata(&cluster.metadata, verdict)

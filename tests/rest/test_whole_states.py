@@ -239,7 +239,7 @@ def test_no_state_is_split_while_leaders_are_killed(tmp_path):
     def read_mirror(client):
         seen, states = set(), client.mirror()
         while batches not in seen:
-            seen.add(check({key: record.value for key, record in next(states).items()}))
+            seen.add(check({key: record.value.decode() for key, record in next(states).items()}))
         return seen
 
     with (

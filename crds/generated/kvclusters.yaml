@@ -2192,45 +2192,45 @@ spec:
                         description: Per-record and per-batch limits.
                         properties:
                           maxBatchOperations:
-                            description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             format: int64
                             maximum: 10000
                             minimum: 1
                             type: integer
                           maxBatchSize:
-                            description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
                               rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 16777216 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
-                            description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             format: int64
                             maximum: 1000
                             minimum: 1
                             type: integer
                           maxKeyLength:
-                            description: 'The longest key in characters (Unicode scalar values), from 1 to 8192. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             format: int64
                             maximum: 8192
                             minimum: 1
                             type: integer
                           maxListLength:
-                            description: 'The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             format: int64
                             maximum: 100000
                             minimum: 1
                             type: integer
                           maxMetadataSize:
-                            description: 'The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 4096, 4Ki'
                               rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8192 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
-                            description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
@@ -2241,13 +2241,13 @@ spec:
                         description: A tenant's storage quota.
                         properties:
                           keys:
-                            description: 'Number of keys. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             format: int64
                             maximum: 1000000000000
                             minimum: 0
                             type: integer
                           storage:
-                            description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
@@ -2258,20 +2258,20 @@ spec:
                         description: A tenant's rate limits.
                         properties:
                           burst:
-                            description: 'The maximum burst of requests after an idle period, from 1 to 1000000. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             format: int64
                             maximum: 1000000
                             minimum: 1
                             type: integer
                           bytesPerSecond:
-                            description: 'Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 4096, 512Mi, 1.5Gi'
                               rule: 'type(self) == int ? int(self) >= 1024 && int(self) <= 1099511627776 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
-                            description: 'Average requests per second across all members, from 1 to 1000000. Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             format: int64
                             maximum: 1000000
                             minimum: 1
@@ -2281,14 +2281,14 @@ spec:
                         description: Record expiry.
                         properties:
                           default:
-                            description: 'The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
                             - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
                               rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                           max:
-                            description: 'The highest TTL that a write may set, from 1s to 87600h (ten years). Default: no ceiling.'
+                            description: 'See `defaults`. Default: no ceiling.'
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
@@ -2470,45 +2470,45 @@ spec:
                           description: Per-record and per-batch limits.
                           properties:
                             maxBatchOperations:
-                              description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               format: int64
                               maximum: 10000
                               minimum: 1
                               type: integer
                             maxBatchSize:
-                              description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               maxLength: 32
                               type: string
                               x-kubernetes-validations:
                               - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
                                 rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 16777216 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                             maxFeeds:
-                              description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               format: int64
                               maximum: 1000
                               minimum: 1
                               type: integer
                             maxKeyLength:
-                              description: 'The longest key in characters (Unicode scalar values), from 1 to 8192. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               format: int64
                               maximum: 8192
                               minimum: 1
                               type: integer
                             maxListLength:
-                              description: 'The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               format: int64
                               maximum: 100000
                               minimum: 1
                               type: integer
                             maxMetadataSize:
-                              description: 'The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               maxLength: 32
                               type: string
                               x-kubernetes-validations:
                               - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 4096, 4Ki'
                                 rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8192 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                             maxValueSize:
-                              description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               maxLength: 32
                               type: string
                               x-kubernetes-validations:
@@ -2519,13 +2519,13 @@ spec:
                           description: A tenant's storage quota.
                           properties:
                             keys:
-                              description: 'Number of keys. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               format: int64
                               maximum: 1000000000000
                               minimum: 0
                               type: integer
                             storage:
-                              description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               maxLength: 32
                               type: string
                               x-kubernetes-validations:
@@ -2536,20 +2536,20 @@ spec:
                           description: A tenant's rate limits.
                           properties:
                             burst:
-                              description: 'The maximum burst of requests after an idle period, from 1 to 1000000. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               format: int64
                               maximum: 1000000
                               minimum: 1
                               type: integer
                             bytesPerSecond:
-                              description: 'Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               maxLength: 32
                               type: string
                               x-kubernetes-validations:
                               - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 4096, 512Mi, 1.5Gi'
                                 rule: 'type(self) == int ? int(self) >= 1024 && int(self) <= 1099511627776 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                             requestsPerSecond:
-                              description: 'Average requests per second across all members, from 1 to 1000000. Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               format: int64
                               maximum: 1000000
                               minimum: 1
@@ -2566,33 +2566,26 @@ spec:
                           description: Record expiry.
                           properties:
                             default:
-                              description: 'The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               maxLength: 32
                               type: string
                               x-kubernetes-validations:
                               - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
                                 rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                             max:
-                              description: 'The highest TTL that a write may set, from 1s to 87600h (ten years). Default: no override.'
+                              description: 'See `defaults`. Default: no override.'
                               maxLength: 32
                               type: string
                               x-kubernetes-validations:
                               - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
                                 rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                           type: object
-                          x-kubernetes-validations:
-                          - fieldPath: .default
-                            message: 'ttl.default must not be longer than ttl.max: lower the one or raise the other'
-                            rule: '!has(self.default) || !has(self.max) || !self.default.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.max.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.default.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.default.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.default.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.max.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.max.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.max.find(''([0-9.]+(ms|s|m|h))*$''))))'
                         weight:
                           description: A tenant's share of contended capacity, from 1 to 100.
                           format: int64
                           maximum: 100
                           minimum: 1
                           type: integer
-                          x-kubernetes-validations:
-                          - message: weight must be a whole number from 1 to 100; 1 is the smallest weight and the default
-                            rule: self >= 1 && self <= 100
                       required:
                       - tenant
                       type: object

@@ -92,28 +92,34 @@ pub(super) fn naming_rule() -> rules::Rules {
 const TENANT_DEFAULT: &str = "Default: the cluster's, or";
 
 fn describe_as_default(field: &mut Schema) {
-    replace_default(field, |built_in| format!("Default: {built_in}"));
+    replace_default(field, |meaning, built_in| format!("{meaning}Default: {built_in}"));
 }
 
+/// Refers to `defaults` instead of repeating its text, to keep the CRD below 256 KiB.
 fn describe_as_ceiling(field: &mut Schema) {
-    replace_default(field, |_| "Default: no ceiling.".to_owned());
+    replace_default(field, |_, _| "See `defaults`. Default: no ceiling.".to_owned());
 }
 
 /// Also makes each quantity a string. An API server that ignores `maxLength` of an int-or-string would find its rule too costly for a list.
 fn adapt_to_override(field: &mut Schema) {
-    replace_default(field, |_| "Default: no override.".to_owned());
+    replace_default(field, |_, _| "See `defaults`. Default: no override.".to_owned());
     if field.remove("x-kubernetes-int-or-string").is_some() {
         field.insert("type".to_owned(), "string".into());
     }
+
+    // The CRD has no room for the other rules. The schema bounds the weight, and the operator lowers `ttl.default` to `ttl.max`.
+    if field.get("type").is_some_and(|type_| type_ != "string") {
+        field.remove("x-kubernetes-validations");
+    }
 }
 
-/// Replaces a description from [`TENANT_DEFAULT`] on. `replacement` gets the built-in default and the paragraphs after it.
-fn replace_default(field: &mut Schema, replacement: impl Fn(&str) -> String) {
+/// Replaces a description that has [`TENANT_DEFAULT`]. `replacement` gets the text before it, and the text from the built-in default on.
+fn replace_default(field: &mut Schema, replacement: impl Fn(&str, &str) -> String) {
     if let Some(Value::String(description)) = field.get_mut("description")
         && let Some((meaning, rest)) = description.split_once(TENANT_DEFAULT)
     {
         let built_in = rest.trim_start().trim_start_matches("else").trim_start();
-        *description = format!("{meaning}{}", replacement(built_in));
+        *description = replacement(meaning, built_in);
     }
 }
 

@@ -20,7 +20,7 @@ const RATE: &str = "/config/limits/rateLimit/requestsPerSecond";
 
 /// Returns the merge patch that turns `old` into `new`.
 fn merge_patch(old: &Value, new: &Value) -> Value {
-    let (Value::Object(before), Value::Object(after)) = (old, new) else {
+    let Some((before, after)) = old.as_object().zip(new.as_object()) else {
         return new.clone();
     };
     let keys = before.keys().chain(after.keys());
@@ -94,7 +94,20 @@ async fn policy_holds_without_a_usable_tenant() -> Result<()> {
     run.rest.merge(&TENANT.path(&run.namespace, "acme/status"), &unreadable).await?;
     run.wait_for_reason("acme", "InvalidSpec").await?;
     throttle("acme", 2).await?;
-    run.wait_for_stored("acme", RATE, json!(2)).await
+    run.wait_for_stored("acme", RATE, json!(2)).await?;
+
+    // The tenant is destroyed between a listing and the write that the listing calls for.
+    run.state.send_modify(|state| {
+        let destroyed = state.groups.get_mut(&0).unwrap().tenants.remove("acme");
+        state.stale_tenants.extend(destroyed);
+        state.tenant_reads = 0;
+    });
+    throttle("acme", 1).await?;
+    let is_stored = |state: &SimState| !state.stored_tenant("acme").is_null();
+    run.wait_for("the resync", &|state| state.tenant_reads > 0 || is_stored(state))
+        .await?;
+    ensure!(!is_stored(&run.state.borrow()), "the tenant was created again");
+    Ok(())
 }
 
 #[tokio::test]
@@ -155,5 +168,24 @@ async fn namespaces_install_the_same_tenant_and_one_is_throttled() -> Result<()>
     for (name, access) in [("run-0001--cache", "ReadOnly"), ("run-0002--cache", "ReadWrite")] {
         run.wait_for_stored(name, "/config/limits/access", json!(access)).await?;
     }
-    Ok(())
+
+    // Retained data above the ceiling blocks the new tenants of one namespace until it is adopted.
+    run.edit_cluster(json!({ "tenancy": { "ceilings": { "quota": { "storage": "10Mi" } } } }))
+        .await?;
+    run.state.send_modify(|state| {
+        let tenants = &mut state.groups.get_mut(&0).unwrap().tenants;
+        tenants.get_mut("run-0002--cache").unwrap()["usage"] = json!({ "storage": 11 << 20, "keys": 10 });
+    });
+    teams[1].delete(TENANT, "cache").await?;
+    run.wait_for("the data is listed", &|state| {
+        !state.cluster().at("/status/retainedTenants").is_null()
+    })
+    .await?;
+    for team in &teams {
+        team.create(TENANT, "next", cache.clone()).await?;
+    }
+    teams[0].wait_for_reason("next", "Ready").await?;
+    teams[1].wait_for_reason("next", "ExceedsCeiling").await?;
+    teams[1].create(TENANT, "cache", cache).await?;
+    teams[1].wait_for("the Tenants are ready", &is_ready).await
 }

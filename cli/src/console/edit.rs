@@ -229,7 +229,7 @@ impl Editor<'_> {
     async fn save(&self, draft: Draft) -> Result<Reply> {
         let key = self.key()?;
         let current = self.current().await?;
-        if !draft.is_based_on(&current) {
+        if !draft.may_replace(&current) {
             return self.review(draft, current).await;
         }
         let edited = draft.clone();

@@ -15,6 +15,7 @@ pub struct KeyPage {
 pub struct ListedKey {
     pub key: String,
     pub kind: String,
+    pub content_type: Option<String>,
     pub expires_at: Option<String>,
     pub quota_bytes: u64,
 }

@@ -61,6 +61,15 @@ def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace
     expect(page.locator("main")).to_contain_text("has no KvCluster beta")
 
 
+def test_cluster_without_a_ready_pod_shows_no_size_and_nothing_green(kv_as, api, namespace, open_console):
+    api.apply(namespace, cluster("prod"))
+    page = open_console(kv_as(VIEW), path=f"/clusters/{namespace}/prod")
+    expect(page.locator("#tiles")).to_contain_text("0/3")
+    expect(page.locator("#conditions")).to_contain_text("Available: True")
+    expect(page.locator("#heading .good, #topology .good, #conditions .good")).to_have_count(0)
+    expect(page.locator("#tiles .quota, #topology .quota")).to_have_count(0)
+
+
 def test_view_only_account_sees_status_and_the_names_of_missing_permissions(kv_as, api, namespace, open_console):
     warning = event("one", "KvCluster", "prod", MARKUP, namespace=namespace) | {"reason": "<b>"}
     prod = cluster("prod", conditions=conditions(*DEGRADED, message=MARKUP), shards=[shard("prod", ready=2)], tenants=1)

@@ -173,6 +173,25 @@ def test_conflict_and_deletion_keep_the_draft(group, kv, open_console):
     expect(page.locator("#value")).to_have_text("mine")
 
 
+def test_conflict_is_shown_again_after_a_return_to_the_draft(group, kv, open_console):
+    put(group, "flag", "original")
+    page = open_console(kv, "--write", path=path_of("flag"))
+    button(page, "Edit").click()
+    page.locator("textarea").fill("mine")
+    put(group, "flag", "theirs")
+    button(page, "Review changes").click()
+    button(page, "Back to draft").click()
+    button(page, "Review changes").click()
+    expect(page.locator(".diff .text")).to_have_text(["theirs", "mine"])
+    assert "The key changed while you were editing" in page.get_by_role("dialog").text_content()
+
+    # The consent covers only the revision that the review has shown.
+    put(group, "flag", "third")
+    page.get_by_role("button", name="Overwrite").click()
+    expect(page.locator(".diff .text")).to_have_text(["third", "mine"])
+    assert get(group, "flag").text == "third"
+
+
 def test_keys_are_created_and_deleted(group, kv, open_console):
     for key in ("tmp/a", "tmp/b", "tmpfile"):
         put(group, key, "x")

@@ -33,3 +33,14 @@ def test_largest_folders_and_keys_are_found_on_request(group, kv, open_console, 
 
     page.get_by_role("searchbox").fill("shop")
     expect(page.locator("#largest")).to_have_count(0)
+
+
+def test_a_new_search_for_the_largest_keys_omits_a_deleted_key(group, kv, open_console):
+    load(group, {"large": "x" * 9000, "small": "x"})
+    page = open_console(kv, path="/tenant/keys")
+    page.get_by_role("link", name="Find largest").click()
+    expect(page.locator("#keys-by-bytes .name")).to_have_text(["large", "small"])
+    group.request("DELETE", "keys/large").raise_for_status()
+    page.go_back()
+    page.get_by_role("link", name="Find largest").click()
+    expect(page.locator("#keys-by-bytes .name")).to_have_text(["small"])

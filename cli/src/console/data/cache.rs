@@ -1,6 +1,10 @@
 //! The state that all tabs share, and its bounds. The other modules of this folder add a method for each kind of data.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::AtomicU32},
+    time::Duration,
+};
 
 use kvfleet_sync::locked::Locked;
 use tokio::sync::{OnceCell, watch};
@@ -54,6 +58,8 @@ pub struct Data {
     updates: watch::Sender<()>,
     /// Signalled when records have changed, so that lists and values are read again at once.
     pub(super) record_changes: watch::Sender<()>,
+    /// The highest number of a scan for the largest keys.
+    pub(super) last_size_scan: AtomicU32,
 }
 
 impl Data {
@@ -81,6 +87,7 @@ impl Data {
             histories: Sources::new(MAX_HISTORIES, HISTORY_LINGER, updates.clone()),
             updates,
             record_changes: watch::Sender::new(()),
+            last_size_scan: AtomicU32::new(0),
         })
     }
 

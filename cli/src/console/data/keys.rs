@@ -1,6 +1,10 @@
 //! Pages of keys, single records, the change feed that refreshes both, and scans for the largest keys.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use kvfleet_api::Code;
 use kvfleet_client::data::{self, Change, Record, raw};
@@ -66,8 +70,14 @@ impl Data {
         })
     }
 
+    /// Returns a number that no scan has had, so that its result cannot come from the cache.
+    pub fn next_size_scan(&self) -> u32 {
+        self.last_size_scan.load(Ordering::Relaxed).wrapping_add(1)
+    }
+
     /// Scans all keys with the prefix once for each `number`, and publishes the result after each page.
     pub fn largest(self: &Arc<Self>, tenant: &TenantRef, prefix: &str, number: u32) -> Loaded<SizeReport> {
+        self.last_size_scan.fetch_max(number, Ordering::Relaxed);
         let data = Arc::clone(self);
         let tenant = tenant.clone();
         let mut scan = SizeScan::new(prefix, None, RANKING_ROWS);

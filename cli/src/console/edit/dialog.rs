@@ -28,9 +28,9 @@ fn form(title: &str, subject: Option<&str>, body: &Markup, buttons: &Markup) -> 
 }
 
 /// The HTML parser drops a line feed at the start of a `textarea`, so one is added.
-fn draft_fields(draft: &Draft, revision: &str) -> Markup {
+fn draft_fields(draft: &Draft) -> Markup {
     html! {
-        input type="hidden" name="revision" value=(revision);
+        input type="hidden" name="revision" value=(draft.revision);
         input type="hidden" name="encoding" value=(draft.encoding.name());
         textarea.editor name="text" aria-label="Value" spellcheck="false" autofocus { "\n" (draft.text) }
     }
@@ -68,7 +68,7 @@ pub fn edit(key: &str, draft: &Draft) -> Markup {
             button.button value="format" { "Format" }
             button.button value="compact" { "Compact" }
         } }
-        (draft_fields(draft, &draft.revision))
+        (draft_fields(draft))
         p.hint {
             @if draft.encoding == Encoding::Hex { "The value is binary, and is edited as hex. " }
             "Saving keeps the expiry, metadata, media type and line endings."
@@ -101,7 +101,7 @@ pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
                 " below. Saving replaces that revision."
             }))
         }
-        div hidden { (draft_fields(draft, &revision)) }
+        div hidden { (draft_fields(draft)) input type="hidden" name="overwrites" value=(revision); }
         (render_diff(&draft.encoding.encode(&current.value), &draft.encoding.encode(&value)))
         p.hint { "Revision " (revision) " has " (bytes(current.value.len() as u64)) ". The new value has " (bytes(value.len() as u64)) "." }
     };

@@ -57,8 +57,10 @@ impl Stored {
 pub struct Draft {
     pub text: String,
     pub encoding: Encoding,
-    /// The revision that the user has seen. It stays text, because JavaScript rounds large numbers.
+    /// The revision that the editor opened. It stays text, because JavaScript rounds large numbers.
     pub revision: String,
+    /// A later revision that the user has agreed to overwrite. Only the review sends it, so a return to the editor withdraws it.
+    pub overwrites: Option<String>,
 }
 
 impl Encoding {
@@ -101,6 +103,7 @@ impl Draft {
             text: encoding.encode(&item.value),
             encoding,
             revision: item.revision.to_string(),
+            overwrites: None,
         })
     }
 
@@ -126,6 +129,10 @@ impl Draft {
 
     pub fn is_based_on(&self, item: &Stored) -> bool {
         self.revision == item.revision.to_string()
+    }
+
+    pub fn may_replace(&self, item: &Stored) -> bool {
+        self.is_based_on(item) || self.overwrites == Some(item.revision.to_string())
     }
 
     /// Returns the value that replaces `original`.

@@ -56,7 +56,7 @@ fn with_object(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &Rest
         (tiles(backup, status, summary))
         (restore.render(data, kubernetes))
         .columns #details {
-            (health::conditions(&status.conditions))
+            (health::conditions(&status.conditions, false))
             .stack { (details(backup, status)) (health::events(&data.events(kubernetes, &id.namespace), is_own_event)) }
         }
     }

@@ -63,9 +63,10 @@ pub fn disk(used: Option<u64>, free: Option<u64>) -> Markup {
     view::quota(used, used.zip(free).map(|(used, free)| used.saturating_add(free)), units::size)
 }
 
-pub fn conditions(conditions: &[Condition]) -> Markup {
+/// `is_outdated` means that the pods or the members contradict the conditions.
+pub fn conditions(conditions: &[Condition], is_outdated: bool) -> Markup {
     let tone = |condition: &Condition| match (condition.type_.as_str(), condition.status.as_str()) {
-        (_, "Unknown") => Tone::Unknown,
+        (_, status) if is_outdated || status == "Unknown" => Tone::Unknown,
         ("Degraded" | "Stalled" | "CertificateExpiring" | "MajorityOnOneNode", "True") => Tone::Warning,
         ("QuotaPressure" | "QuotasExceedStorage" | "MemoryLimitLow", "True") => Tone::Warning,
         ("Progressing" | "Reconciling", "True") => Tone::Busy,
@@ -86,7 +87,7 @@ pub fn conditions(conditions: &[Condition]) -> Markup {
             }
         } }
     };
-    view::panel("conditions", "Conditions", "", &body)
+    view::panel("conditions", "Conditions", if is_outdated { "Outdated" } else { "" }, &body)
 }
 
 pub fn events(events: &Loaded<Objects<Event>>, is_relevant: impl Fn(&Event) -> bool) -> Markup {

@@ -20,8 +20,9 @@ use crate::{
 pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
     let caller = data.caller(tenant);
     let alternatives = caller.value.as_ref().and_then(|caller| readable_instead(caller, &query.prefix));
+    let sizes = query.size_scan.map(|number| data.largest(tenant, &query.prefix, number));
     let actions = html! {
-        @if alternatives.is_none() { (scan_button(tenant, query)) }
+        @if alternatives.is_none() { (scan_button(tenant, query, data.next_size_scan())) }
         @if mode == Mode::Write {
             @if !query.prefix.is_empty() && alternatives.is_none() {
                 button.button #delete-range data-action="open-delete-range" { (Icon::Trash) "Delete prefix" }
@@ -65,9 +66,7 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
                         None => (view::empty(Icon::Record, "Select a key", "Its value, metadata and expiry appear here.")),
                     } }
                 }
-                @if let Some(number) = query.size_scan {
-                    (largest::render(&data.largest(tenant, &query.prefix, number), usage.value.as_deref(), tenant, query))
-                }
+                @if let Some(sizes) = &sizes { (largest::render(sizes, usage.value.as_deref(), tenant, query)) }
                 (view::panel("changes", "Live changes", "", &feed))
             }
         }
@@ -75,9 +74,9 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
 }
 
 /// A scan reads every key with the prefix, so it starts only on request.
-fn scan_button(tenant: &TenantRef, query: &KeyQuery) -> Markup {
+fn scan_button(tenant: &TenantRef, query: &KeyQuery, number: u32) -> Markup {
     let url = tenant.keys_url(KeyQuery {
-        size_scan: Some(query.size_scan.map_or(1, |number| number.wrapping_add(1))),
+        size_scan: Some(number),
         ..query.select(None)
     });
     let text = if query.size_scan.is_some() { "Scan again" } else { "Find largest" };
@@ -159,7 +158,7 @@ fn list(tenant: &TenantRef, query: &KeyQuery, page: &KeyPage) -> Markup {
         html! { a.row href=(url) aria-current=[is_selected.then_some("true")] data-key=(format!("{:?}", record.key)) {
             (Icon::Record) span.name.mono.exact { (name(&record.key)) }
             @if let Some(expiry) = &record.expires_at { span.expiry { (Icon::Clock) (units::time_of(expiry)) } }
-            span.kind { (record.kind) }
+            span.kind { (record::kind_name(&record.kind, record.content_type.as_deref())) }
             span.size title=(format!("Key, value and metadata: {}", count(bytes, "byte"))) { (units::size(bytes)) }
         } }
     };

@@ -1,9 +1,12 @@
 //! The selected record of the key browser.
 
+use std::collections::BTreeMap;
+
 use kvfleet_api::record::Kind;
 use kvfleet_client::data::Record;
 use kvfleet_redis::value::Type;
 use maud::{Markup, html};
+use serde_json::{Value, value::RawValue};
 
 use crate::{
     console::{
@@ -38,11 +41,33 @@ pub fn render(record: &Loaded<Option<SizedRecord>>, mode: Mode, tenant: &TenantR
     }
 }
 
+const SORTED_SET: &str = "sorted set";
+
+/// Returns the Redis type of a collection, and the kind of any other record.
+pub fn kind_name<'a>(kind: &'a str, content_type: Option<&str>) -> &'a str {
+    match Kind::parse(kind).map(|kind| Type::of(kind, content_type)) {
+        None | Some(Type::String) => kind,
+        Some(Type::SortedSet) => SORTED_SET,
+        Some(collection) => collection.name(),
+    }
+}
+
+/// Orders the JSON of a sorted set as Redis does: by score, and then by member.
+fn by_score(value: &[u8]) -> Option<String> {
+    let scores: BTreeMap<String, &RawValue> = serde_json::from_slice(value).ok()?;
+    let mut entries = Vec::new();
+    for (member, score) in scores {
+        // An infinite score is a string.
+        let number: f64 = score.get().trim_matches('"').parse().ok()?;
+        entries.push((number, format!("{}:{score}", Value::String(member))));
+    }
+    entries.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let entries: Vec<_> = entries.into_iter().map(|(_, entry)| entry).collect();
+    Some(format!("{{{}}}", entries.join(",")))
+}
+
 fn large_collection(record: &Record) -> Markup {
-    let name = match Kind::parse(&record.kind).map(|kind| Type::of(kind, record.content_type.as_deref())) {
-        Some(Type::SortedSet) => "sorted set",
-        other => other.map_or("collection", Type::name),
-    };
+    let name = kind_name(&record.kind, record.content_type.as_deref());
     let title = format!("A {name} of {}", count(record.count.unwrap_or(0), "element"));
     view::empty(
         Icon::Record,
@@ -56,6 +81,11 @@ fn details(SizedRecord { record, size }: &SizedRecord, mode: Mode, tenant: &Tena
     let formats = value::formats(bytes);
     let chosen = query.format.filter(|format| formats.contains(format));
     let chosen = chosen.or(formats.last().copied()).unwrap_or(ValueFormat::Hex);
+    let kind = kind_name(&record.kind, record.content_type.as_deref());
+    let ordered = (kind == SORTED_SET && chosen == ValueFormat::Json)
+        .then(|| by_score(bytes))
+        .flatten();
+    let bytes = ordered.as_ref().map_or(bytes, String::as_bytes);
     let choice = |format: ValueFormat| {
         let url = tenant.keys_url(KeyQuery {
             format: Some(format),
@@ -65,7 +95,7 @@ fn details(SizedRecord { record, size }: &SizedRecord, mode: Mode, tenant: &Tena
     };
     html! {
         dl.properties {
-            div { dt { "Kind" } dd { (record.kind) } }
+            div { dt { "Kind" } dd { (kind) } }
             div { dt { "Size" } dd title=(format!("{size} bytes")) { (units::size(*size)) } }
             div { dt { "Revision" } dd { (record.revision) } }
             div { dt { "Updated" } dd { (units::time_of(&record.updated_at)) } }

@@ -21,6 +21,7 @@ use crate::{
         moves::MoveSummary,
         quotas,
         related::TenantSummary,
+        summary::STALE_STATUS,
     },
     metrics::{Sample, TenantMetrics},
     output,
@@ -157,7 +158,7 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
         .columns #details {
             (view::panel("limits", "Limits", "", &view::loaded(&usage, limits)))
             .stack {
-                (health::conditions(object.status.as_ref().map_or(&[], |status| &status.conditions)))
+                (health::conditions(object.status.as_ref().map_or(&[], |status| &status.conditions), summary.readiness.reason == STALE_STATUS))
                 (health::events(&data.events(kubernetes, &namespace), is_own_event))
             }
         }

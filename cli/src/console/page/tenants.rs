@@ -46,8 +46,8 @@ fn name_cells(id: TenantId, summary: &TenantSummary) -> Markup {
         _ => health::of_tenant(&summary.readiness),
     };
     html! {
-        td { a.row href=(id.clone().url()) { (id.name) } span.sub { (id.namespace) } }
-        td { (view::status(tone, text)) }
+        td.wrap { a.row href=(id.clone().url()) { (id.name) } span.sub { (id.namespace) } }
+        td.wrap { (view::status(tone, text)) }
     }
 }
 
@@ -204,7 +204,7 @@ impl ClusterTenants {
                 @match &row.id {
                     Some(id) => (name_cells(id.clone(), summary)),
                     None if summary.name == OTHER_TENANTS => { td { "All other tenants" } td.muted { (units::NONE) } },
-                    None => { td { (summary.name) } td.muted { (units::NONE) } },
+                    None => { td.wrap { (summary.name) } td.muted { (units::NONE) } },
                 }
                 @if has_shards { td.number { (units::or_none(summary.shard.map(u64::from), units::number)) } }
                 @if has_costs { (costs::cells(&row.costs)) }

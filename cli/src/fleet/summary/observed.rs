@@ -22,7 +22,7 @@ use crate::{
     output,
 };
 
-const STALE_STATUS: &str = "StaleStatus";
+pub const STALE_STATUS: &str = "StaleStatus";
 
 /// The members' pods that are ready and not terminating, by namespace and name.
 pub struct ReadyPods(BTreeSet<(String, String)>);

@@ -46,7 +46,7 @@ pub(crate) enum Detail {
     },
     /// Neither value nor metadata.
     KeyOnly,
-    /// Like `KeyOnly`, with the record's quota charge, which needs only its header.
+    /// Like `KeyOnly`, with the record's quota charge and content type, which need only its header.
     KeyAndSize,
     /// Everything but the value.
     NoValue,
@@ -57,7 +57,7 @@ pub(crate) enum Detail {
 }
 
 impl Detail {
-    /// Whether the envelope has neither the value nor the content type and the metadata.
+    /// Whether the envelope has neither the value nor the metadata.
     pub(crate) fn omits_content(self) -> bool {
         matches!(self, Detail::KeyOnly | Detail::KeyAndSize)
     }
@@ -116,7 +116,7 @@ fn write_envelope(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64,
         }
         Detail::KeyOnly | Detail::NoValue => {}
     }
-    if !detail.omits_content()
+    if !matches!(detail, Detail::KeyOnly)
         && let Some(content_type) = record.content_type.as_deref()
     {
         field(json, "content_type");

@@ -1,59 +1,34 @@
-# A production cluster: five members that tolerate two failures, spread over zones and protected from deletion. Adjust the StorageClass
-# and the sizes. docs/operations/production.md explains the fields, and lists those that depend on your platform.
+# A production cluster for many teams. docs/guides/shared-service.md explains how to choose the values.
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
   name: prod
 spec:
-  replicas: 5
   storage:
-    size: 50Gi
-    # A class with fast, durable writes: every acknowledged write waits for the disks of a majority.
+    size: 200Gi
     storageClassName: fast
-    autoGrow:
-      max: 200Gi
-    retention:
-      whenDeleted: Retain
   resources:
-    requests:
-      cpu: "1"
-    limits:
-      # Also the request, because the caches grow with the limit.
-      memory: 2Gi
-  # Members never share a node, and prefer different zones.
-  spread: Required
-  tolerations:
-  - key: dedicated
-    operator: Equal
-    value: storage
-    effect: NoSchedule
-  podAnnotations:
-    example.com/team: platform
-  tls:
-    mode: Required
+    requests: {cpu: "1"}
+    limits: {memory: 2Gi}
   tenancy:
-    defaults:
-      quota:
-        storage: 1Gi
+    # Two namespaces can each have a Tenant of the same name. This field cannot change later.
+    naming: Namespaced
+    allowedNamespaces:
+      from: Selector
+      selector:
+        matchLabels: {kv: allowed}
     ceilings:
-      quota:
-        storage: 10Gi
-      limits:
-        maxValueSize: 1Mi
-  limits:
-    requestTimeout: 2s
+      quota: {storage: 1Gi}
+      rateLimit: {requestsPerSecond: 2000, burst: 4000}
+  monitoring: {podMonitor: true}
+  # The labels by which your Prometheus selects the PodMonitor, and the namespace from which it scrapes.
+  inheritedMetadata:
+    labels: {release: prometheus}
+  networkPolicy:
+    metricsFrom:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: monitoring}
+  # Keep these three. They are not defaults, because a trial has one node, plain clients and a short life.
+  spread: Required
+  tls: {mode: Required}
   deletionProtection: true
----
-apiVersion: kvfleet.dev/v1alpha1
-kind: Tenant
-metadata:
-  name: orders
-spec:
-  clusterRef:
-    name: prod
-  quota:
-    storage: 5Gi
-    keys: 5000000
-  rateLimit:
-    requestsPerSecond: 5000
-  deletionPolicy: Retain

@@ -1,5 +1,5 @@
-# Restores an earlier state of the tenant `orders` from the KvBackup of backup.yaml into a new tenant, and leaves the original as it is.
-# Adjust the time.
+# Restores an earlier state of the tenant `orders` of the cluster's namespace from the KvBackup of backup.yaml into a new tenant, and
+# leaves the original as it is. Adjust the time. For a team's tenant, use its `status.tenantName`, such as `shop--orders`.
 #
 #   kubectl apply -f examples/restore.yaml
 #   kubectl wait --for=condition=Ready kvrestore/orders-before --timeout=1h
@@ -13,8 +13,7 @@ spec:
   clusterRef:
     name: prod
   quota:
-    storage: 5Gi
-    keys: 5000000
+    storage: 1Gi
 ---
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvRestore

@@ -10,6 +10,7 @@ pub mod age;
 pub mod bucket;
 pub mod chart;
 pub mod collections;
+pub mod guide;
 pub mod injector;
 pub mod kubectl;
 pub mod load;

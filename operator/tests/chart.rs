@@ -175,6 +175,31 @@ fn priority_class_is_named_only_where_it_exists() -> Result<()> {
 }
 
 #[test]
+fn monitor_and_alerts_are_installed_where_their_kinds_exist() -> Result<()> {
+    let kinds = ["PodMonitor", "PrometheusRule", "ServiceMonitor"];
+    let installed = format!(
+        "--api-versions={}",
+        kinds.map(|kind| format!("monitoring.coreos.com/v1/{kind}")).join(",")
+    );
+    let monitoring = |values: &[&str]| -> Result<Vec<&str>> {
+        let objects = render(values)?;
+        let is_rendered = |wanted: &&str| objects.iter().any(|object| kind(object) == *wanted);
+        Ok(kinds.into_iter().filter(is_rendered).collect())
+    };
+    assert!(monitoring(&[])?.is_empty());
+    for (values, expected) in [
+        ("replicas=2", &["PodMonitor", "PrometheusRule"][..]),
+        ("serviceMonitor.enabled=true", &["PrometheusRule", "ServiceMonitor"]),
+        ("prometheusRule.enabled=false", &["PodMonitor"]),
+        ("podMonitor.enabled=false", &[]),
+        ("watchNamespaces={shop}", &[]),
+    ] {
+        assert_eq!(monitoring(&[&installed, "--set", values])?, expected, "{values}");
+    }
+    Ok(())
+}
+
+#[test]
 fn durations_accept_fractions_and_days() -> Result<()> {
     for (interval, for_prometheus) in [("1.5m", "90000ms"), ("1d", "1d"), ("30s", "30s")] {
         let values = format!("--set=podMonitor.enabled=True,podMonitor.interval={interval},leaderElection.leaseDuration=1.5m");

@@ -117,8 +117,9 @@ metrics:
   tenants: true
 
 # These three require the Prometheus Operator. Enable only one of the monitors. Set `labels` to match your Prometheus selectors.
+# auto is true if the kind exists and watchNamespaces is empty. The PodMonitor also yields to the ServiceMonitor, and the rules need one of them.
 podMonitor:
-  enabled: false
+  enabled: auto
   labels: {}
   interval: 30s
 serviceMonitor:
@@ -126,7 +127,7 @@ serviceMonitor:
   labels: {}
   interval: 30s
 prometheusRule:
-  enabled: false
+  enabled: auto
   labels: {}
   # The URL of your copy of docs/operations/alerts.md, to which each alert links. A published chart defaults to the page of its release.
   runbookUrl: ""
@@ -216,6 +217,10 @@ extraArgs: []
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+# KvClusters without an external address whose teams use `kubectl kv`, such as [{namespace: storage, cluster: prod}]. Each gets a pod that
+# relays to its data port, and the Role `<cluster>-relay`, which allows only a port-forward to that pod. The namespace must exist.
+relays: []
+
 # Additional manifests, as objects or strings. They may use templates.
 extraObjects: []
 

@@ -8,7 +8,7 @@
 {{- if eq (int .Values.health.port) (int .Values.metrics.port) }}
 {{- fail "health.port and metrics.port are the same: give each its own" }}
 {{- end }}
-{{- if and .Values.podMonitor.enabled .Values.serviceMonitor.enabled }}
+{{- if and (eq (toString .Values.podMonitor.enabled) "true") (eq (toString .Values.serviceMonitor.enabled) "true") }}
 {{- fail "podMonitor.enabled and serviceMonitor.enabled would collect every series twice: choose one" }}
 {{- end }}
 {{- $lease := include "kvfleet.milliseconds" .Values.leaderElection.leaseDuration | int64 }}

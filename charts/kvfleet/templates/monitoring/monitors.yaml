@@ -1,3 +1,22 @@
+{{/* Takes root, a kind of the Prometheus Operator, and `enabled`. With watchNamespaces, the installer may lack the permission for it. */}}
+{{- define "kvfleet.isAutomatic" -}}
+{{- $exists := .root.Capabilities.APIVersions.Has (print "monitoring.coreos.com/v1/" .kind) -}}
+{{ if and (eq (toString .enabled) "auto") $exists (not .root.Values.watchNamespaces) }}true{{ end }}
+{{- end }}
+
+{{/* The kind of the operator's monitor. Empty if there is none. */}}
+{{- define "kvfleet.monitor" -}}
+{{- if eq (toString .Values.podMonitor.enabled) "true" -}}
+PodMonitor
+{{- else if eq (toString .Values.serviceMonitor.enabled) "true" -}}
+ServiceMonitor
+{{- else if include "kvfleet.isAutomatic" (dict "root" . "kind" "PodMonitor" "enabled" .Values.podMonitor.enabled) -}}
+PodMonitor
+{{- else if include "kvfleet.isAutomatic" (dict "root" . "kind" "ServiceMonitor" "enabled" .Values.serviceMonitor.enabled) -}}
+ServiceMonitor
+{{- end -}}
+{{- end }}
+
 {{- define "kvfleet.endpoint" -}}
 - port: metrics
   {{- /* Prometheus does not accept fractional durations. */}}
@@ -6,7 +25,7 @@
   honorLabels: true
 {{- end }}
 
-{{- if .Values.podMonitor.enabled }}
+{{- if eq (include "kvfleet.monitor" .) "PodMonitor" }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -18,7 +37,7 @@ spec:
       {{- include "kvfleet.selector" . | nindent 6 }}
   podMetricsEndpoints:
   {{- include "kvfleet.endpoint" .Values.podMonitor | nindent 2 }}
-{{- else if .Values.serviceMonitor.enabled }}
+{{- else if include "kvfleet.monitor" . }}
 apiVersion: v1
 kind: Service
 metadata:

@@ -105,6 +105,9 @@ class Store:
 
     def update(self, key, new, meta, expiry):
         old = self.existing(key, new and new.kind)
+        # A Redis collection keeps its media type, and no generated document has the form of one.
+        if new and (old.content_type or "").startswith("application/vnd.kv."):
+            raise Rejected(400)
         if new:
             old = replace(old, value=new.value, content_type=new.content_type or old.content_type, is_paged=False)
         return self.put(key, replace(old, meta={name: text for name, text in (old.meta | meta).items() if text}), expiry)

@@ -161,7 +161,7 @@ impl WholeStates {
             view = later.and_then(|view| whole_view(view, tenant));
         }
         let Some(view) = view else {
-            // No read can see the long write yet, so the last state is still the current one.
+            // The last state stays the newest whole one until the long write ends. Its bookmark keeps the connection alive.
             let last = self.start.filter(|_| self.is_whole);
             return Ok(last.map_or(StreamStep::Pending, |last| StreamStep::Bookmark(last.revision)));
         };

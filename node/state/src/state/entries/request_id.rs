@@ -141,14 +141,16 @@ impl RequestId {
         let has_slot = self.slot(batch.tables.level).is_some();
         let budget = tenant.config.limits.quota_storage.max(MIN_BUDGET_BYTES);
         let limit = budget.saturating_mul(if has_slot { SLOT_BUDGET_FACTOR } else { 1 });
-        let is_full = batch.usage(tenant.id).request_bytes >= limit;
+        let used = batch.usage(tenant.id).request_bytes;
         match self.look_up(batch.tables.level, now_ms, |id| batch.request(tenant.id, id))? {
             Lookup::Settled(response) => return Ok(response?),
             // Check first: a write that cannot be recorded must not be applied, or a retry would apply it again.
-            Lookup::Unknown if is_full => return Err(Refusal::TooManyRequestIds { limit }.into()),
+            Lookup::Unknown if used >= limit => return Err(Refusal::TooManyRequestIds { limit }.into()),
             Lookup::Unknown | Lookup::Successor => {}
         }
 
+        // The space above the budget is for new slots, so a few large responses cannot keep a new client out.
+        let is_full = used >= budget;
         let capacity = if is_full { SMALL_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES };
         let write_and_cache = |batch: &mut Batch| {
             let response = write(batch)?;

@@ -98,8 +98,8 @@ fn full_budget_refuses_only_new_slots() {
     assert_eq!(run(limit, increment(2)), second);
 
     let many = || with_id(numbered(3), vec![add(1); 100]);
-    assert!(matches!(run(limit, many()), Response::Written { .. }));
-    assert_eq!(run(limit, many()), refused(Refusal::ResponseDropped));
+    assert!(matches!(run(limit / 2, many()), Response::Written { .. }));
+    assert_eq!(run(limit / 2, many()), refused(Refusal::ResponseDropped));
 }
 
 #[test]

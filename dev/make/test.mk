@@ -88,7 +88,7 @@ test-interop: build ## test with other projects' programs: Redis, nginx, S3 and 
 	@dev/tool nginx versitygw age age-keygen > /dev/null
 	dev/cargo nextest --tests --ignore-default-filter --run-ignored all interop_
 	$(call pytest,interop and not apps)
-	dev/pytest cli/tests/{api,stores,browser}
+	dev/pytest cli/tests/{api,stores,browser} tests/incidents/test_verdicts.py
 # These have large backlogs, for which a debug build is too slow.
 test-apps: build ## run libraries and applications on the Redis port, and migrate from Redis (ARGS='-k celery')
 	@dev/preflight python go maven sidekiq

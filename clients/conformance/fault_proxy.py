@@ -7,10 +7,10 @@ import asyncio
 import contextlib
 import re
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 HOST = "127.0.0.1"
-CONTROL = re.compile(rb"POST /fault/(none|slow|silence|lose-reply) ")
+CONTROL = re.compile(rb"POST /fault/(none|slow|silence|lose-reply|hold-write) ")
 WRITE = re.compile(rb"(PUT|POST|PATCH|DELETE) (?!\S*/batch/get)")
 END_OF_EVENT = re.compile(rb"(?<=}\n)")
 READ_BYTES = 65536
@@ -25,6 +25,7 @@ class Connection:
     #: The number of `silence` faults before the connection was opened.
     generation: int
     loses_reply: bool = False
+    is_held: bool = False
 
 
 @dataclass
@@ -32,12 +33,15 @@ class Proxy:
     member_port: int
     fault: bytes = b"none"
     generation: int = 0
+    #: The request that `hold-write` has kept from the member.
+    held: bytearray = field(default_factory=bytearray)
 
     async def serve(self, from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter) -> None:
         connection = Connection(self.generation)
         with contextlib.suppress(ConnectionError), contextlib.closing(to_client):
             chunk = await from_client.read(READ_BYTES)
             if control := CONTROL.match(chunk):
+                await self.deliver_held()
                 to_client.write(b"HTTP/1.1 %s\r\ncontent-length: 0\r\nconnection: close\r\n\r\n" % self.set_fault(control[1]))
                 return
 
@@ -49,16 +53,31 @@ class Proxy:
                     chunk = await from_client.read(READ_BYTES)
                 await asyncio.wait([responses], timeout=LINGER_SECONDS)
 
+    async def deliver_held(self) -> None:
+        if self.held:
+            from_member, to_member = await asyncio.open_connection(HOST, self.member_port)
+            with contextlib.closing(to_member):
+                to_member.write(bytes(self.held))
+                self.held.clear()
+                await from_member.readline()
+
     def set_fault(self, fault: bytes) -> bytes:
-        """Returns the status of the response. A reply that was never lost fails the scenario, which would otherwise prove nothing."""
+        """Returns the status of the response. A fault that met no write fails the scenario, which would otherwise prove nothing."""
         previous = self.fault
         self.fault = fault
         if fault == b"silence":
             self.generation += 1
-        return b"409 No Reply Was Lost" if previous == b"lose-reply" else b"200 OK"
+        return b"409 No Write Was Sent" if previous in (b"lose-reply", b"hold-write") else b"200 OK"
 
     async def forward_request(self, connection: Connection, chunk: bytes, to_member: asyncio.StreamWriter) -> None:
         if connection.generation != self.generation:
+            return
+
+        if self.fault == b"hold-write" and WRITE.match(chunk):
+            self.fault = b"none"
+            connection.is_held = True
+        if connection.is_held:
+            self.held += chunk
             return
 
         if self.fault == b"slow" and WRITE.match(chunk):

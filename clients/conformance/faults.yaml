@@ -76,6 +76,25 @@
   - {call: fault, with: {name: none}}
   - {call: scan, gives: {items: [{key: j}, {key: l, value: '["a"]'}, {key: n, value: "2"}]}}
 
+- scenario: a write that is reported as not applied is not applied later
+  client: {timeout: 0.5}
+  steps:
+  - {call: create, with: {key: a, value: one}}
+  - {call: fault, with: {name: hold-write}}
+  - {call: create, with: {key: a, value: two}, fails: {code: key-exists, outcome: not-applied}}
+  # With its own key, this write does not advance the sequence of the held one.
+  - {call: delete, key: after-the-held-write, with: {key: a}, gives: true}
+  - {call: fault, with: {name: none}}
+  - {call: get, with: {key: a}, gives: null}
+
+- scenario: an update removes a field although the reply to its first request is lost
+  client: {}
+  steps:
+  - {call: create, with: {key: j, value: {json: {a: 1, b: 2}}}}
+  - {call: fault, with: {name: lose-reply}}
+  - {call: update, with: {key: j, value: '{"a":1}'}, gives: {record: {value: '{"a":1}'}}}
+  - {call: fault, with: {name: none}}
+
 - scenario: a lock is acquired and released although the replies are lost
   client: {}
   steps:

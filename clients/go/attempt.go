@@ -216,10 +216,18 @@ func (x *exchange) broken(err error) error {
 	return failure
 }
 
-// rejected leaves the endpoint if its member is cut off from the leader, or if a proxy cannot reach it.
+// rejected leaves the endpoint if its member cannot serve or is cut off from the leader, or if a proxy cannot reach it.
 func (x *exchange) rejected(err *Error) error {
-	isCutOff := err.Code == errNoLeader && x.client.credentials.noteNoLeader(x.startedAt)
-	if isCutOff || (err.Code == "" && err.Status >= http.StatusBadGateway) {
+	var isUnavailable bool
+	switch err.Code {
+	case "quarantined", "draining", "too-stale":
+		isUnavailable = true
+	case errNoLeader, "deadline-exceeded":
+		isUnavailable = x.client.credentials.noteNoLeader(x.startedAt)
+	case "":
+		isUnavailable = err.Status >= http.StatusBadGateway
+	}
+	if isUnavailable {
 		x.client.credentials.failOver(x.via)
 	}
 	return err

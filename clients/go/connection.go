@@ -73,7 +73,7 @@ func (c *credentials) failOver(failed connection) {
 	c.current.apiURL = c.apiURLs[next%len(c.apiURLs)]
 }
 
-// noteNoLeader records a no-leader response, and reports whether such responses have outlasted an election.
+// noteNoLeader records a no-leader or deadline-exceeded response, and reports whether such responses have outlasted an election.
 // The client must not leave a member during an election, because the next endpoint may be the lost leader.
 func (c *credentials) noteNoLeader(sentAt time.Time) (isCutOff bool) {
 	c.mu.Lock()

@@ -49,6 +49,7 @@ func (c *Client) Lock(ctx context.Context, key string, opts ...Option) (*Lock, e
 			return lock, err
 		}
 
+		failures.end()
 		if attempts%60 == 0 {
 			c.warn(ctx, "waiting for room for a lock in the tenant's quota", key, err)
 		}

@@ -179,6 +179,7 @@ func (c *claim) removeWithRetries(ctx context.Context, revision uint64) (err err
 		return c.client.sendWithin(ctx, r, min(c.ttl, c.client.config.unreachableTimeout))
 	}
 
+	var mayBeDeleted bool
 	for {
 		if revision != 0 {
 			r := newWrite(http.MethodDelete, "keys").withKey(c.key)
@@ -186,10 +187,15 @@ func (c *claim) removeWithRetries(ctx context.Context, revision uint64) (err err
 			if _, err := send(r); !errors.Is(err, ErrPreconditionFailed) {
 				return err
 			}
+			mayBeDeleted = mayBeDeleted || r.mayBeApplied
 		}
 
 		// A write whose response was lost may have changed the revision.
-		if revision, err = c.readRevision(send); err != nil {
+		revision, err = c.readRevision(send)
+		if mayBeDeleted && errors.Is(err, errNotOwner) {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 	}

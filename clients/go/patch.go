@@ -77,7 +77,7 @@ func (c *Client) Update(ctx context.Context, key string, value Value, opts ...Op
 	// An empty body without a media type or a kind would leave the value unchanged. Two kinds can be empty.
 	o.kind = KindString
 	result, err := c.patch(ctx, key, nil, o)
-	if errors.Is(err, ErrKindMismatch) || errors.Is(err, Code("idempotency-mismatch")) {
+	if needsOtherKind(err, ErrKindMismatch) {
 		o.kind = KindBytes
 		return c.patch(ctx, key, nil, o)
 	}
@@ -87,12 +87,16 @@ func (c *Client) Update(ctx context.Context, key string, value Value, opts ...Op
 // replace repeats the request with the kind json if the server requires that to remove fields of a document.
 func (c *Client) replace(ctx context.Context, key string, body []byte, o *options) (PatchResult, error) {
 	result, err := c.patch(ctx, key, body, o)
-	needsKind := errors.Is(err, Code("unsupported-media-type")) || errors.Is(err, Code("idempotency-mismatch"))
-	if needsKind && o.kind == "" && json.Valid(body) {
+	if needsOtherKind(err, "unsupported-media-type") && o.kind == "" && json.Valid(body) {
 		o.kind = KindJSON
 		return c.patch(ctx, key, body, o)
 	}
 	return result, err
+}
+
+// needsOtherKind reports whether an update had no effect, and failed with code. With the caller's key, the other kind may be stored already.
+func needsOtherKind(err error, code Code) bool {
+	return !errors.Is(err, ErrOutcomeUnknown) && (errors.Is(err, code) || errors.Is(err, Code("idempotency-mismatch")))
 }
 
 func (c *Client) patch(ctx context.Context, key string, body []byte, o *options) (PatchResult, error) {

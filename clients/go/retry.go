@@ -33,15 +33,49 @@ func (c *Client) call(ctx context.Context, r *request, target any) error {
 
 // send sends a request, and retries it as [WithRetries] describes.
 func (c *Client) send(ctx context.Context, r *request) (*response, error) {
-	return c.sendWithin(ctx, r, c.config.retryWindow)
+	window := c.config.retryWindow
+	if window > 0 && r.isWrite && r.header.Get(idempotencyHeader) == "" {
+		slot := c.slots.take()
+		defer c.slots.put(slot)
+		r.header.Set(idempotencyHeader, slot.key)
+		r.header.Set(sequenceHeader, strconv.FormatUint(slot.sequence, 10))
+	}
+
+	resp, err := c.sendWithin(ctx, r, window)
+	if last := details(err); last.OutcomeUnknown && last.isVerdict() {
+		if !c.revoke(ctx, r) {
+			// The caller must not match the refusal's code, because it would conclude that nothing is written.
+			detail := "an attempt has an unknown outcome, and its retry was refused: " + last.Detail
+			return nil, &Error{Detail: detail, Retryable: true, OutcomeUnknown: true, cause: ErrUnreachable}
+		}
+		last.OutcomeUnknown = false
+	}
+	return resp, err
 }
 
+// revoke stores an empty write under the sequence of r, and reports whether that succeeded.
+// A refusal is not stored, so an earlier attempt that waits in a frozen member could otherwise still be applied.
+func (c *Client) revoke(ctx context.Context, r *request) bool {
+	if r.header.Get(sequenceHeader) == "" {
+		return false
+	}
+
+	empty := newWrite(http.MethodPost, "txn")
+	empty.body = []byte("{}")
+	empty.header.Set("Content-Type", jsonType)
+	empty.header.Set(idempotencyHeader, r.header.Get(idempotencyHeader))
+	empty.header.Set(sequenceHeader, r.header.Get(sequenceHeader))
+	_, err := c.attempt(ctx, empty, c.timeouts())
+	return err == nil
+}
+
+// sendWithin retries a request for the window. A write needs an idempotency key, or a condition that makes a repetition harmless.
 func (c *Client) sendWithin(ctx context.Context, r *request, window time.Duration) (*response, error) {
 	resp, err := c.attemptWithRetries(ctx, r, window)
 
-	// A copy without an effect says nothing about an earlier one, unless the server has evaluated the write itself.
-	if last := details(err); r.mayBeApplied && !last.isVerdict() {
-		last.OutcomeUnknown = true
+	// A copy without an effect says nothing about an earlier one.
+	if r.mayBeApplied {
+		details(err).OutcomeUnknown = true
 	}
 	return resp, err
 }
@@ -49,13 +83,6 @@ func (c *Client) sendWithin(ctx context.Context, r *request, window time.Duratio
 func (c *Client) attemptWithRetries(ctx context.Context, r *request, window time.Duration) (*response, error) {
 	if window <= 0 {
 		return c.attempt(ctx, r, c.timeouts())
-	}
-
-	if r.isWrite && r.header.Get(idempotencyHeader) == "" {
-		slot := c.slots.take()
-		defer c.slots.put(slot)
-		r.header.Set(idempotencyHeader, slot.key)
-		r.header.Set(sequenceHeader, strconv.FormatUint(slot.sequence, 10))
 	}
 
 	end := time.Now().Add(window)
@@ -97,7 +124,7 @@ func (c *Client) sleepAfter(ctx context.Context, delay time.Duration, failure er
 func (e *Error) isVerdict() bool {
 	switch e.Code {
 	case ErrExists, ErrNotFound, ErrPreconditionFailed, ErrKindMismatch, ErrOutOfBounds,
-		"stale-timestamp", "conflict", errKeyQuota, errStorageQuota:
+		"unsupported-media-type", "stale-timestamp", "conflict", errKeyQuota, errStorageQuota:
 		return true
 	default:
 		// The refusal may precede the lookup of the idempotency key, as for an expiry time that has passed between the attempts.

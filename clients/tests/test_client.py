@@ -40,6 +40,7 @@ FOUND = httpx.Response(200, headers={"etag": '"7"'}, content=b"one")
         problem("no-leader", 503, outcome="not-applied"),
         problem("deadline-exceeded", 504, outcome="not-applied"),
         problem("rate-limited", 429),
+        httpx.Response(429, text="a proxy"),
         httpx.ConnectError("refused"),
     ],
     ids=str,
@@ -100,6 +101,25 @@ def test_an_attempt_without_effect_says_nothing_of_an_earlier_one(code, status):
     with pytest.raises(Unreachable) as raised:
         client.repeating(10).add("a", 1)
     assert (raised.value.outcome, len(requests)) == ("unknown", 2)
+
+
+@pytest.mark.parametrize(("key", "count"), [(None, 3), ("of the caller", 2)])
+def test_verdict_is_hidden_if_the_lost_attempt_cannot_be_revoked(key, count):
+    client, requests = client_of(httpx.ReadError("broken"), problem("key-exists", 409, retryable=False), httpx.Response(502))
+    with pytest.raises(Unreachable) as raised:
+        (client.once(key) if key else client).create("a", "one")
+    assert (raised.value.outcome, len(requests)) == ("unknown", count)
+
+
+def test_redirect_is_not_followed():
+    transport = httpx.MockTransport(lambda request: httpx.Response(302, headers={"location": "/"}) if request.method == "PUT" else FOUND)
+    with pytest.raises(Unexpected, match="302"):
+        Client(ENDPOINT, "t", http=httpx.Client(transport=transport, follow_redirects=True)).put("a", "one")
+
+
+def test_endpoints_need_one_scheme():
+    with pytest.raises(ValueError, match="scheme"):
+        Client([ENDPOINT.replace("http:", "https:"), ENDPOINT], "t")
 
 
 @pytest.mark.parametrize(

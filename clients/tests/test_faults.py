@@ -83,6 +83,9 @@ def test_scenario(member, routes, kind, scenario):
         return client.repeating(settings["retries"]) if "retries" in settings else client
 
     def run_step(client, step):
+        if "key" in step:
+            # Both kinds use one member, which would replay the first response.
+            step["key"] += kind
         if step["call"] == "fault":
             assert set_fault(routes, step["with"]["name"])
         elif "copies" not in step:

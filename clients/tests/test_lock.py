@@ -103,6 +103,12 @@ def test_holder_learns_of_a_lost_record_and_leaves_its_successor(other, proxy, p
     assert getattr(other.get("leader"), "value", None) == successor
 
 
+def test_unexpected_exception_of_a_renewal_is_reported_as_a_loss(other, proxied, renews_often, monkeypatch):
+    monkeypatch.setattr(protocol.RecordCalls, "patch", lambda *_, **__: 1 / 0)
+    with pytest.raises(LockLost, match="ZeroDivisionError"), proxied.lock("leader", ttl=LONG) as lock:
+        await_loss(lock)
+
+
 def test_block_raises_for_a_loss_that_only_the_release_notices(other, proxied):
     with pytest.raises(LockLost, match="another holder"), proxied.lock("leader", ttl=LONG) as lock:
         other.delete("leader")

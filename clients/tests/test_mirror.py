@@ -8,7 +8,7 @@ import httpx
 import pytest
 from harness.programs import TIMEOUT, wait_for
 
-from both_clients import in_thread
+from both_clients import in_thread, is_feed
 from kvfleet import MirrorState, Operation, Refused, Unexpected, mirror
 from test_client import bookmark, fed, fed_by, put
 
@@ -58,7 +58,7 @@ def test_last_state_ages_until_the_mirror_recovers(other, proxy, proxied, monkey
     other.put("m/a", "old")
     with proxied.mirror("m/", give_up_after=None) as flags:
         old = next(flags)
-        proxy.rule = lambda request, forward: httpx.Response(status, json=problem)
+        proxy.rule = lambda request, forward: httpx.Response(status, json=problem) if is_feed(request) else forward()
         proxy.feed_rule = lambda line: json.dumps({"type": "end", "problem": problem})
         other.put("m/a", "new")
         wait_for("retries", lambda: len(proxy.feeds()) > 3)
@@ -82,21 +82,39 @@ def test_load_reports_a_refusal_and_a_member_that_is_too_old(member, connect, pr
     proxy.feed_rule = lambda line: line.replace(',"whole":true', "")
     with pytest.raises(Unexpected, match="upgrade the members"):
         next(proxied.mirror())
+    connect(member.endpoint("acme"), member.tokens["acme"]).put("old", "1")
+    assert next(proxied.changes(prefix="old", initial=True)).key == "old"
 
 
-@pytest.mark.parametrize(("catch_up_time", "revisions"), [(TIMEOUT, [9]), (0, [9, 5])], ids=["a member lags", "the store went back"])
-def test_older_state_is_published_only_if_its_member_does_not_catch_up(monkeypatch, catch_up_time, revisions):
-    def respond(*_):
+@pytest.mark.parametrize(("store", "revisions"), [(9, [9]), (5, [9, 5])], ids=["a member lags", "the store went back"])
+def test_older_state_is_published_only_if_the_store_has_gone_back(store, revisions):
+    def respond(resource, query):
+        if resource == "keys":
+            assert query["consistency"] == "linearizable"
+            return httpx.Response(200, json={"items": [], "revision": 9 if len(seen) < 2 else store})
         seen.append(flags._state and flags._state.revision)
-        revision = 9 if len(seen) == 1 else 5
+        revision = 9 if len(seen) == 2 else 5
         return fed(put("a", revision, initial=True), bookmark(revision, whole=True))
 
-    monkeypatch.setattr(mirror, "_CATCH_UP_TIME", catch_up_time)
     seen = []
     flags = fed_by(respond).mirror()
     with flags:
-        wait_for("three streams", lambda: len(seen) > 2)
-    assert list(dict.fromkeys(seen[1:])) == revisions
+        wait_for("four streams", lambda: len(seen) > 3)
+    assert list(dict.fromkeys(seen)) == [None, *revisions]
+
+
+def test_mirror_recovers_from_any_exception(other, proxied, monkeypatch, caplog):
+    def fail_once(_):
+        del flags_itself._assemble
+        raise MemoryError
+
+    monkeypatch.setattr(mirror, "_RETRY_DELAY", 0.05)
+    with proxied.mirror("m/") as flags:
+        flags_itself = getattr(flags, "target", flags)
+        flags_itself._assemble = fail_once
+        other.put("m/a", "1")
+        wait_for("the write", lambda: "m/a" in flags.state)
+        wait_for("the log", lambda: "MemoryError" in caplog.text)
 
 
 def test_state_behaves_like_a_dict_and_shares_its_base():

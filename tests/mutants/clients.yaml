@@ -74,7 +74,7 @@ check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::mirr
 name: rust-lock-waiters-compete
 proves: only one waiter of a Rust client sends requests for a lock
 file: clients/rust/src/data/lock.rs
-find: let _first_in_queue = self.lock_queues.enter(key).await;
-replace: drop(self.lock_queues.enter(key).await);
+find: let mut outage = self.lock_queues.enter(key).await;
+replace: let mut outage = std::mem::take(&mut *self.lock_queues.enter(key).await);
 prepare: [[make, build]]
 check: [cargo, test, --locked, -p, kvfleet-faults, --test, conformance, --, "locks::waiters_of_one_client"]

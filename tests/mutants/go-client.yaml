@@ -9,8 +9,8 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 name: the-go-client-repeats-an-ambiguous-put
 proves: the Go client sends every retried write with an idempotency key
 file: clients/go/retry.go
-find: 'if r.isWrite && r.header.Get(idempotencyHeader) == "" {'
-replace: 'if r.isWrite && r.method != http.MethodPut && r.header.Get(idempotencyHeader) == "" {'
+find: '&& r.isWrite && r.header.Get(idempotencyHeader) == "" {'
+replace: '&& r.isWrite && r.method != http.MethodPut && r.header.Get(idempotencyHeader) == "" {'
 check: [dev/pytest, clients/go/tests/test_go.py, -k, watch_and_lock]
 prepare: [[dev/cargo, build, --bin, kvnode]]
 ---

@@ -77,3 +77,11 @@ find: "middlewares=[_send_once]"
 replace: "middlewares=[]"
 prepare: [[make, build]]
 check: [dev/pytest, clients/tests/test_faults.py, -x, -k, never_repeats and asyncio]
+---
+name: python-reports-a-verdict-without-revoking
+proves: a write that the Python client reports as not applied cannot be applied later
+file: clients/python/src/kvfleet/transport.py
+find: "error.is_verdict() and await _revoke(runtime, request, auth)"
+replace: "error.is_verdict()"
+prepare: [[make, build]]
+check: [dev/pytest, clients/tests/test_faults.py, -x, -k, applied and later and blocking]

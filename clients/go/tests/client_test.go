@@ -130,6 +130,45 @@ func TestClientLeavesAMemberWithoutALeaderOnlyAfterAnElection(t *testing.T) {
 	expect(t, must(client.Add(ctx, t.Name(), 1)).Value, 2)
 }
 
+func TestClientLeavesAMemberThatCannotServe(t *testing.T) {
+	for _, code := range []string{"quarantined", "draining", "too-stale", "deadline-exceeded"} {
+		t.Run(code, func(t *testing.T) {
+			t.Parallel()
+			first := newProxy(t)
+			first.inject(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+				http.Error(w, fmt.Sprintf(`{"status":503,"code":%q,"retryable":true}`, code), http.StatusServiceUnavailable)
+			})
+			endpoints := []string{endpoint(first.URL, "acme"), endpoint(setup.Members[0], "acme")}
+			client := must(kvfleet.FromEndpoints(endpoints, kvfleet.WithToken(setup.Tokens["acme"])))
+			defer client.Close()
+
+			must(client.Add(testContext(t), t.Name(), 1))
+			expect(t, first.count(http.MethodPost) > 1, code == "deadline-exceeded")
+		})
+	}
+}
+
+func TestVerdictIsHiddenIfTheLostAttemptCannotBeRevoked(t *testing.T) {
+	ctx := testContext(t)
+	service := newProxy(t)
+	client := connectTo(t, service.URL, "acme")
+	must(client.Put(ctx, t.Name(), kvfleet.Text("x")))
+
+	for _, opts := range [][]kvfleet.Option{nil, {kvfleet.WithIdempotencyKey(t.Name())}} {
+		service.inject(func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+			if opts == nil {
+				service.inject(once(http.MethodPost, badGateway))
+			} else {
+				service.inject(nil)
+			}
+			loseResponse(w, r, forward)
+		})
+		err := errorOf(client.Put(ctx, t.Name(), kvfleet.Text("y"), append(opts, kvfleet.IfAbsent())...))
+		expectError(t, err, kvfleet.ErrOutcomeUnknown)
+		expect(t, errors.Is(err, kvfleet.ErrPreconditionFailed), false)
+	}
+}
+
 type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

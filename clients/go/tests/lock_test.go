@@ -136,9 +136,20 @@ func TestLockReportsAFullQuotaAndKeepsTrying(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	log, logger := newLog()
-	client := connectTo(t, setup.Members[0], "full", logger)
+	service := newProxy(t)
+	client := connectTo(t, service.URL, "full", logger, kvfleet.WithUnreachableTimeout(500*time.Millisecond))
 	must(client.Put(ctx, "only", kvfleet.Text("x")))
 	expectError(t, errorOf(client.TryLock(ctx, "lock")), kvfleet.Code("key-count-exceeded"))
+
+	// The refusal between the two failures ends the first outage.
+	before := service.count(http.MethodPut)
+	service.inject(func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+		if attempt := service.count(http.MethodPut) - before; r.Method == http.MethodPut && (attempt == 1 || attempt == 3) {
+			badGateway(w, r, forward)
+		} else {
+			forward.ServeHTTP(w, r)
+		}
+	})
 
 	acquired := make(chan error)
 	go func() { acquired <- errorOf(client.Lock(ctx, "lock")) }()
@@ -183,6 +194,19 @@ func TestLockSurvivesLostResponses(t *testing.T) {
 	service.inject(once(http.MethodDelete, loseResponse))
 	check(lock.Release(ctx))
 	expectError(t, errorOf(client.Get(ctx, t.Name())), kvfleet.ErrNotFound)
+}
+
+// Members of release 0.7.0 refuse that header on a DELETE.
+func TestReleaseNeedsNoIdempotencyKey(t *testing.T) {
+	service := newProxy(t)
+	service.inject(once(http.MethodDelete, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+		if key := r.Header.Get("Idempotency-Key"); key != "" {
+			t.Error("the release has the key", key)
+		}
+		loseResponse(w, r, forward)
+	}))
+	check(connectTo(t, service.URL, "acme").RunLocked(testContext(t), t.Name(), func(context.Context, uint64) error { return nil }))
+	expect(t, service.count(http.MethodDelete), 2)
 }
 
 func TestLockIsLostBeforeAnotherCanHoldIt(t *testing.T) {

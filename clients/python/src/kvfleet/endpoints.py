@@ -31,12 +31,13 @@ class Route:
 
 
 class Endpoints:
-    """Raises ValueError unless all `urls` are URLs of the same tenant."""
+    """Raises ValueError unless all `urls` have the same scheme and tenant."""
 
     def __init__(self, urls: Sequence[str]) -> None:
         parts = [_split(url) for url in urls]
-        if len({tenant for _, tenant in parts}) != 1:
-            raise ValueError("`endpoint` takes one URL, or a list of URLs of the same tenant")
+        # With mixed schemes, a failed certificate check would send the token in clear text.
+        if len({(urlsplit(server).scheme, tenant) for server, tenant in parts}) != 1:
+            raise ValueError("`endpoint` takes one URL, or a list of URLs of the same tenant and scheme")
 
         self.tenant = parts[0][1]
         self.servers = [server for server, _ in parts]

@@ -20,6 +20,7 @@ _VERDICTS = {
     "precondition-failed",
     "stale-timestamp",
     "kind-mismatch",
+    "unsupported-media-type",
     "out-of-bounds",
     "conflict",
     "key-count-exceeded",
@@ -112,7 +113,7 @@ class Unexpected(Error):
     def __init__(self, status: int, body: str) -> None:
         super().__init__(f"unexpected answer {status}: {body[:200]}")
         self.status = status
-        self.retryable = status >= 500
+        self.retryable = status >= 500 or status == 429
         self.outcome = NOT_APPLIED if 400 <= status < 500 else UNKNOWN
 
     def ends_a_read_for_now(self) -> bool:

@@ -7,6 +7,7 @@ import math
 from collections.abc import Collection, Mapping
 
 from . import envelopes
+from .bulk import BulkCalls
 from .connection import Connection
 from .errors import Error, Refused, Unexpected, Unreachable, reading
 from .forks import PerProcess
@@ -41,9 +42,15 @@ type Event = Change | Correction | Bookmark
 
 
 class EventStream:
-    """Keeps one connection open between reads. A forked child opens its own."""
+    """Keeps one connection open between reads. A forked child opens its own.
 
-    def __init__(self, connection: Connection, give_up_after: float | None, retried_codes: Collection[str] = ()) -> None:
+    With `whole_states`, each bookmark marks a state of the store that has every write from before its connection.
+    """
+
+    def __init__(
+        self, connection: Connection, give_up_after: float | None, retried_codes: Collection[str] = (), *, whole_states: bool = False
+    ) -> None:
+        self._whole_states = whole_states
         self._stop = Signal()
         self.connection = dataclasses.replace(connection, within=0, runtime=connection.runtime.stopped_by(self._stop))
         self.retrier = Retrier(self.connection, give_up_after, retried_codes)
@@ -68,7 +75,7 @@ class EventStream:
     async def _read(self, query: Mapping[str, str], deadline: float) -> list[Event]:
         subscription = self._subscription.get()
         if subscription is None:
-            subscription = _Subscription(self.connection, query)
+            subscription = _Subscription(self.connection, query, whole_states=self._whole_states)
             self._subscription.set(subscription)
             self.retrier.start_clock()
 
@@ -84,6 +91,12 @@ class EventStream:
             self.retrier.reset()
         return events
 
+    def disconnect(self) -> None:
+        """Makes the next read open a new connection."""
+        if subscription := self._subscription.get():
+            subscription.abort.set()
+        self._subscription.set(None)
+
     def close(self) -> None:
         self._stop.set()
         self._subscription.set(None)
@@ -92,12 +105,14 @@ class EventStream:
 class _Subscription:
     """One request and its response."""
 
-    def __init__(self, connection: Connection, query: Mapping[str, str]) -> None:
+    def __init__(self, connection: Connection, query: Mapping[str, str], *, whole_states: bool) -> None:
         self.abort = Signal()
         self._connection = dataclasses.replace(connection, runtime=connection.runtime.stopped_by(self.abort))
         self._query = query
         self._response: Response | None = None
-        self._needs_whole_states = "initial" in query and "key" not in query
+        self._needs_whole_states = whole_states
+        #: A lower bookmark is skipped, because its member lags.
+        self._min_revision = 0
         #: The initial records, until they are complete.
         self._records: dict[str, Record] | None = {} if "initial" in query else None
         #: The reason for the stream's end, until the events before it have been delivered.
@@ -107,6 +122,10 @@ class _Subscription:
         """Waits for a line, and returns the events of all lines that have arrived."""
         runtime = self._connection.runtime
         if self._response is None:
+            if self._needs_whole_states:
+                calls = BulkCalls(self._connection)
+                page = await calls.scan(prefix=self._query["prefix"], limit=1, keys_only=True, consistency="linearizable")
+                self._min_revision = page.revision
             self._response = await self._connection.open_stream("changes", self._query, _HEADERS, _MAX_SILENCE)
         lines = self._response.lines
 
@@ -148,9 +167,11 @@ class _Subscription:
             self._records.pop(change.key, None)
         return None
 
-    def _bookmark(self, revision: int, whole: object) -> Bookmark:
+    def _bookmark(self, revision: int, whole: object) -> Bookmark | None:
         if self._needs_whole_states and not whole:
             raise Unexpected(200, "the member is too old to mark whole states in its feed; upgrade the members to release 0.8.0 or later")
+        if revision < self._min_revision:
+            return None
         records = self._records
         self._records = None
         return Bookmark(revision, records)

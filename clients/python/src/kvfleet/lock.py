@@ -289,6 +289,8 @@ class LockState[Event: (threading.Event, asyncio.Event)](ABC):
             reason = _TOO_LATE
         except Closed as error:
             reason = str(error)
+        except Exception as error:  # noqa: BLE001 (the loss reports it)
+            reason = f"its renewal failed: {error!r}"
         finally:
             self._lose(reason)
 

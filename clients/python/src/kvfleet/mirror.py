@@ -22,8 +22,6 @@ from .types import Change, Record
 
 #: Seconds until a loaded mirror tries again after a refusal, such as that of a revoked token.
 _RETRY_DELAY = 5.0
-#: Seconds for which a new stream may be behind the mirror because its member lags. After that, the store itself has gone back.
-_CATCH_UP_TIME = 5.0
 
 
 class MirrorState(Mapping[str, Record]):
@@ -66,15 +64,13 @@ class PrefixMirror:
 
     def __init__(self, connection: Connection, prefix: str, give_up_after: float | None) -> None:
         self._prefix = arguments.text("prefix", prefix)
-        self._events = EventStream(connection, give_up_after, ["revision-compacted"])
+        self._events = EventStream(connection, give_up_after, ["revision-compacted"], whole_states=True)
         self._runtime = self._events.connection.runtime
         self._state: MirrorState | None = None
         self._delivered: MirrorState | None = None
         self._confirmed_at = -math.inf
-        self._confirmed_revision = 0
-        #: The state of the current stream, when its first one arrived, and the changes since its last bookmark. None is a removal.
+        #: The state of the current stream, and the changes since its last bookmark. None is a removal.
         self._received = MirrorState(0, {}, {})
-        self._opened_at = -math.inf
         self._pending: dict[str, Record | None] = {}
         #: Set and replaced with each new state.
         self._changed = Signal()
@@ -131,20 +127,26 @@ class PrefixMirror:
                 except Error as error:
                     log.warning("the mirror of %r is %d s old, still retrying: %s", self._prefix, self.age, error)
                     await self._runtime.sleep(0 if error.ends_a_read_for_now() else _RETRY_DELAY)
+                except Closed:
+                    return
+                except Exception:  # noqa: BLE001 (no caller waits for this task)
+                    log.exception("the mirror of %r is %d s old, still retrying", self._prefix, self.age)
+                    # Some events of the stream may be lost.
+                    self._events.disconnect()
+                    await self._runtime.sleep(_RETRY_DELAY)
 
     async def _receive(self) -> None:
         for event in await self._events.read({"prefix": self._prefix, "initial": "true"}) or ():
             match event:
                 case Bookmark():
                     self._assemble(event)
-                    self._publish(event.revision)
+                    self._publish()
                 case Correction(change) | (Change() as change) if change.item or change.kind in REMOVALS:
                     self._pending[change.key] = change.item
 
     def _assemble(self, bookmark: Bookmark) -> None:
         if bookmark.records is not None:
             # A new stream has started. Changes that the previous one left pending may be half a write.
-            self._opened_at = time.monotonic()
             if self._state is not None and dict(self._state) == bookmark.records:
                 self._received = self._state
             else:
@@ -153,13 +155,8 @@ class PrefixMirror:
             self._received = MirrorState(bookmark.revision, self._received._base, self._received._recent | self._pending)
         self._pending = {}
 
-    def _publish(self, revision: int) -> None:
-        now = time.monotonic()
-        if revision < self._confirmed_revision and now < self._opened_at + _CATCH_UP_TIME:
-            return
-
-        self._confirmed_at = now
-        self._confirmed_revision = revision
+    def _publish(self) -> None:
+        self._confirmed_at = time.monotonic()
         if self._state is not self._received:
             self._state = self._received
             changed = self._changed

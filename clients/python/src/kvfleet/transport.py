@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 
 from .credentials import TokenSource
+from .endpoints import TENANTS
 from .errors import NOT_APPLIED, Error, Refused
 from .pools import Request, Response
 from .runtime import Runtime
@@ -60,13 +61,30 @@ async def send(runtime: Runtime, request: Request, *, is_read: bool, within: flo
             pause = backoff.next_pause(error)
             is_safe = error.ends_a_read_for_now() if is_read else error.retryable and (is_once or error.outcome == NOT_APPLIED)
             if not is_safe or time.monotonic() + pause >= end:
-                if doubt is not None and not error.is_verdict():
+                if doubt is not None and not (error.is_verdict() and await _revoke(runtime, request, auth)):
                     # That this attempt had no effect says nothing of an earlier one.
                     raise doubt from error
                 raise
             if is_once and error.outcome != NOT_APPLIED:
                 doubt = error
         await runtime.sleep(pause)
+
+
+async def _revoke(runtime: Runtime, request: Request, auth: TokenSource | None) -> bool:
+    """Stores an empty write under the sequence of `request`, and returns whether that succeeded.
+
+    A refusal is not stored, so an earlier attempt that waits in a frozen member could otherwise still be applied.
+    """
+    if "kv-sequence" not in request.headers:
+        return False
+
+    headers = {name: text for name, text in request.headers.items() if name in ("authorization", "idempotency-key", "kv-sequence")}
+    headers["content-type"] = "application/json"
+    try:
+        await send_once(runtime, Request("POST", f"{TENANTS}{runtime.endpoints.tenant}/txn", headers, b"{}", request.timeout), auth)
+    except Error:
+        return False
+    return True
 
 
 async def send_once(runtime: Runtime, request: Request, auth: TokenSource | None) -> Response:

@@ -8,7 +8,7 @@ use std::{
 use kvfleet_api::account::Secret;
 
 use super::{
-    client::{Client, default_http},
+    client::{Client, build_pool, default_http},
     error::Error,
     origin::SecretOrigin,
     token::{TokenFile, TokenSource},
@@ -175,8 +175,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Replaces the default HTTP settings, for custom timeouts, proxies or name resolution. Their TLS settings are ignored. The client
-    /// calls `http` for each new connection pool.
+    /// Replaces the default HTTP settings, for custom timeouts, proxies or name resolution. Their TLS settings and redirect policy are
+    /// ignored. The client calls `http` for each new connection pool.
     pub fn http(mut self, http: impl Fn() -> reqwest::ClientBuilder + Send + Sync + 'static) -> Self {
         self.http = Box::new(http);
         self
@@ -188,7 +188,7 @@ impl ClientBuilder {
     /// Fails if a file cannot be read, or if the CA or the endpoint is invalid.
     pub fn build(self) -> Result<Client, BuildError> {
         let tls = self.ca.load()?.into_config().map_err(Error::from)?;
-        let new_pool = move || (self.http)().tls_backend_preconfigured(tls.clone()).build();
+        let new_pool = move || build_pool((self.http)(), tls.clone());
         let source = match self.token {
             Token::Fixed(token) => TokenSource::fixed(token.expose()),
             Token::File(file) => TokenSource::File(TokenFile::new(&read_text(&file)?, file).polled()),

@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use kvfleet_api::{account::SessionTokens, path};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::{Method, RequestBuilder, Response};
+use reqwest::{Method, RequestBuilder, Response, redirect::Policy};
 
 use super::{
     error::Error,
@@ -48,12 +48,14 @@ impl Client {
     /// [`Error::Endpoint`] if `endpoint` is not a tenant URL. [`Error::Tls`] or [`Error::Transport`] if the HTTP client cannot be built.
     pub fn new(endpoint: &str, token: &str) -> Result<Self, Error> {
         let tls = Trust::new(None).into_config()?;
-        let new_pool = move || default_http().tls_backend_preconfigured(tls.clone()).build();
+        let new_pool = move || build_pool(default_http(), tls.clone());
         Self::assemble(endpoint, None, Box::new(new_pool), TokenSource::fixed(token))
     }
 
     /// Creates a client that shares the caller's HTTP client. It then cannot drop idle connections after a failure, and renews locks on the
     /// connections of other calls. [`ClientBuilder::http`](super::ClientBuilder::http) has neither limit.
+    ///
+    /// Build `http` with [`Policy::none`], because a redirect can turn a write into a read.
     ///
     /// # Errors
     /// [`Error::Endpoint`] if `endpoint` is not a tenant URL.
@@ -97,8 +99,7 @@ impl Client {
     /// `Retry-After` is honored. A request takes at most one second longer, unless a large body is still making progress.
     ///
     /// - A write to records gets an `Idempotency-Key`. The server executes it only once, so it is retried even if its outcome is unknown.
-    ///   If a retry is then refused, the outcome stays unknown, unless the refusal depends on the stored records: a failed condition or an
-    ///   exhausted quota, for example.
+    ///   If a retry is then refused, the error is that of the unanswered attempt, unless the client has ensured that it is never applied.
     /// - An import, and a change of tokens or users, is retried only if it certainly had no effect.
     #[must_use]
     pub fn with_retries(mut self, retry_timeout: Duration) -> Self {
@@ -113,6 +114,7 @@ impl Client {
     }
 
     /// Sets how long an attempt may make no progress. The default of 6 s is the cluster's default request timeout plus 1 s.
+    /// A longer time does not raise the server's timeout.
     #[must_use]
     pub fn with_attempt_timeout(mut self, timeout: Duration) -> Self {
         self.attempt_timeout = timeout;
@@ -186,6 +188,11 @@ impl Client {
 /// Returns the default HTTP settings, without TLS.
 pub(super) fn default_http() -> reqwest::ClientBuilder {
     reqwest::Client::builder().connect_timeout(Duration::from_secs(2)).tcp_nodelay(true)
+}
+
+/// Builds a pool that follows no redirect, which could turn a write into a read, or send a password to another server.
+pub(super) fn build_pool(http: reqwest::ClientBuilder, tls: rustls::ClientConfig) -> reqwest::Result<reqwest::Client> {
+    http.redirect(Policy::none()).tls_backend_preconfigured(tls).build()
 }
 
 pub(super) fn header_str<'a>(response: &'a Response, name: &str) -> Option<&'a str> {

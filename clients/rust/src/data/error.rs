@@ -14,8 +14,8 @@ const PROXY_LIMIT_HINT: &str = "a proxy refused the size of the body; raise its 
 /// Error of a request to the data port.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The endpoint is not a tenant URL, or names another tenant than the first one of its list.
-    #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme; all endpoints must name one tenant")]
+    /// The endpoint is not a tenant URL, or has another scheme or tenant than the first one of its list.
+    #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme; all need the same scheme and tenant")]
     Endpoint(String),
     /// The server rejected the request.
     #[error("{} ({}){}", .0.detail, .0.code_text(), outcome_hint(.0))]

@@ -15,9 +15,9 @@ pub use self::guard::{LockGuard, LockLoss};
 pub(super) use self::queues::LockQueues;
 use self::{
     acquire::{Acquisition, Attempt},
-    record::LockRecord,
+    record::{LockRecord, is_retryable},
 };
-use super::{client::Client, error::Error};
+use super::{client::Client, error::Error, outage::Outage};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 const QUOTA_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -67,10 +67,20 @@ impl Client {
     /// # Errors
     /// The last error after 30 s of failed requests, or [`Error::Refused`] if a retry cannot help, such as `invalid-ttl`.
     pub async fn lock(&self, key: &str, options: &LockOptions) -> Result<LockGuard, Error> {
-        let _first_in_queue = self.lock_queues.enter(key).await;
+        let mut outage = self.lock_queues.enter(key).await;
+        let result = self.wait_for_lock(key, options, &mut outage).await;
+        if result.as_ref().is_err_and(is_retryable) {
+            outage.expire();
+        }
+        result
+    }
+
+    async fn wait_for_lock(&self, key: &str, options: &LockOptions, outage: &mut Outage) -> Result<LockGuard, Error> {
         let mut acquisition = self.acquisition(key, options);
         loop {
-            match acquisition.attempt().await {
+            let attempt = acquisition.attempt(outage).await;
+            outage.end();
+            match attempt {
                 Ok(Attempt::Acquired(guard)) => return Ok(guard),
                 Ok(Attempt::Taken(other)) => Box::pin(acquisition.wait_until_free(other)).await?,
                 Err(error) if error.has_code(Code::KeyCountExceeded) || error.has_code(Code::StorageQuotaExceeded) => {
@@ -85,7 +95,7 @@ impl Client {
     /// Acquires the lock at `key` if it is free. Returns `None` if it has another holder. Fails like [`Client::lock`], and also if
     /// the tenant's quota has no room for the record.
     pub async fn try_lock(&self, key: &str, options: &LockOptions) -> Result<Option<LockGuard>, Error> {
-        Ok(match self.acquisition(key, options).attempt().await? {
+        Ok(match self.acquisition(key, options).attempt(&mut Outage::default()).await? {
             Attempt::Acquired(guard) => Some(guard),
             Attempt::Taken(_) => None,
         })

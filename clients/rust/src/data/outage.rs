@@ -34,6 +34,11 @@ impl Outage {
         self.backoff = None;
     }
 
+    /// Treats the timeout as passed, until a request succeeds.
+    pub(super) fn expire(&mut self) {
+        self.backoff = Some(Backoff::new(Duration::ZERO));
+    }
+
     /// Sleeps before the next attempt. Returns false at once if the timeout would end first.
     pub(super) async fn pause(&mut self) -> bool {
         self.backoff.get_or_insert_with(|| Backoff::new(self.timeout)).wait().await

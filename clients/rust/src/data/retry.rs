@@ -14,12 +14,13 @@ use super::{
 /// The refusals that depend on the stored records. A member sends them only after it has looked up the idempotency key, so it would have
 /// replayed an earlier attempt that was applied. Any other refusal may precede the lookup: a limit was lowered between the attempts, an
 /// expiry time has passed, or the token has expired.
-const VERDICTS: [Code; 9] = [
+const VERDICTS: [Code; 10] = [
     Code::KeyExists,
     Code::KeyNotFound,
     Code::PreconditionFailed,
     Code::StaleTimestamp,
     Code::KindMismatch,
+    Code::UnsupportedMediaType,
     Code::OutOfBounds,
     Code::Conflict,
     Code::KeyCountExceeded,
@@ -87,7 +88,7 @@ pub fn retry_after(response: &Response) -> Duration {
 pub enum Decision {
     /// Send the request again after this delay.
     Wait(Duration),
-    /// Report the last error. No attempt has taken effect.
+    /// Report the last error. No attempt has taken effect, although one without a response may still be on its way.
     Fail,
     /// Report the last error whose outcome is unknown. That attempt may have taken effect, whatever the later ones returned.
     Unknown,

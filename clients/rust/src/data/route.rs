@@ -53,13 +53,16 @@ pub(super) struct Link {
     failovers: usize,
 }
 
-/// Parses comma-separated URLs of one tenant. The result is not empty.
+/// Parses comma-separated URLs of one scheme and tenant. The result is not empty.
 pub(super) fn parse_endpoints(list: &str) -> Result<Vec<Url>, Error> {
     let mut endpoints: Vec<Url> = Vec::new();
     for text in list.split(',').map(|text| text.trim().trim_end_matches('/')) {
         let is_valid = |url: &Url| {
-            let has_same_tenant = endpoints.first().is_none_or(|first| first.path() == url.path());
-            url.path().starts_with(path::TENANTS) && url.query().is_none() && has_same_tenant
+            // With mixed schemes, a failed certificate check would send the token in clear text.
+            let matches_first = endpoints
+                .first()
+                .is_none_or(|first| (first.scheme(), first.path()) == (url.scheme(), url.path()));
+            url.path().starts_with(path::TENANTS) && url.query().is_none() && matches_first
         };
         // The arguments may be swapped, and the error must not reveal a token.
         let shown = if text.starts_with("eyJ") { "<a token>" } else { text };

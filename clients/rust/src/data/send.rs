@@ -5,6 +5,7 @@ use std::time::Duration;
 use kvfleet_api::{Code, error::Outcome, header};
 use reqwest::{Method, Request, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -53,11 +54,11 @@ impl Client {
 
     /// Sends a request, and retries it as far as `effect` and the retry timeout allow. The response has its whole body.
     pub(super) async fn send(&self, effect: Effect, request: RequestBuilder) -> Result<Response, Error> {
-        let (effect, request, _slot) = self.identify(effect, request)?;
+        let (effect, request, slot) = self.identify(effect, request)?;
         if self.retry_timeout.is_zero() {
             return self.start(&request, self.attempt_timeout).await?.finish(self.attempt_timeout).await;
         }
-        Box::pin(self.retry(effect, request)).await
+        Box::pin(self.retry(effect, request, slot.as_ref())).await
     }
 
     /// Adds the headers that let a member recognize a repeated write. Returns the effect of a repetition, and the slot to hold until the
@@ -88,7 +89,7 @@ impl Client {
         Ok((effect, request.build()?, slot))
     }
 
-    async fn retry(&self, effect: Effect, mut request: Request) -> Result<Response, Error> {
+    async fn retry(&self, effect: Effect, mut request: Request, slot: Option<&Slot<'_>>) -> Result<Response, Error> {
         let start = Instant::now();
         let time_left = || self.retry_timeout.saturating_sub(start.elapsed());
         let mut retry = Retry::new(effect);
@@ -105,7 +106,7 @@ impl Client {
                 request.headers_mut().insert(header::TIMEOUT, value);
             }
 
-            let limit = self.attempt_timeout.min(remaining.saturating_add(NETWORK_MARGIN));
+            let limit = self.attempt_limit(remaining);
             let incoming = self.start(&request, limit).await;
             let retry_after = incoming.as_ref().map_or(Duration::ZERO, |incoming| retry_after(incoming.head()));
             let error = match async { incoming?.finish(limit).await }.await {
@@ -123,12 +124,31 @@ impl Client {
             match retry.after(failure, time_left()) {
                 Decision::Wait(delay) => sleep(delay).await,
                 Decision::Unknown if failure.outcome != Outcome::Unknown => return Err(uncertain.unwrap_or(error)),
+                Decision::Fail if effect == Effect::Idempotent && uncertain.is_some() => {
+                    let is_revoked = Box::pin(self.revoke(slot, self.attempt_limit(time_left()))).await;
+                    return Err(uncertain.filter(|_| !is_revoked).unwrap_or(error));
+                }
                 Decision::Unknown | Decision::Fail => return Err(error),
             }
             if failure.outcome == Outcome::Unknown {
                 uncertain = Some(error);
             }
         }
+    }
+
+    fn attempt_limit(&self, remaining: Duration) -> Duration {
+        self.attempt_timeout.min(remaining.saturating_add(NETWORK_MARGIN))
+    }
+
+    /// Stores an empty write under the slot's sequence, and returns whether that succeeded. A refusal is not stored, so an earlier attempt
+    /// that waits in a frozen member could otherwise still be applied.
+    async fn revoke(&self, slot: Option<&Slot<'_>>, limit: Duration) -> bool {
+        let Some(slot) = slot else { return false };
+        let request = self.request(Method::POST, "txn").json(&json!({}));
+        let request = request.header(header::IDEMPOTENCY_KEY, format!("\"{}\"", slot.key));
+        let request = request.header(header::SEQUENCE, slot.sequence);
+        let send = async { self.start(&request.build()?, limit).await?.finish(limit).await };
+        send.await.is_ok()
     }
 
     /// Starts an attempt with the token, and another one after a 401 if the token can be renewed.

@@ -12,7 +12,7 @@ use kvfleet_api::{Code, Problem, error::Outcome};
 use tokio::{net::TcpListener, time::timeout};
 
 use self::scripted::{Server, response};
-use super::{Client, Error};
+use super::{Client, Error, LockOptions, PutOptions};
 
 async fn retrying_client(responses: impl IntoIterator<Item = String>) -> Client {
     Server::start(responses).await.retrying_client()
@@ -107,8 +107,10 @@ async fn callers_with_short_deadlines_leave_a_silent_endpoint() {
     timeout(Duration::from_secs(60), read).await.unwrap();
     assert_eq!(server.requests().len(), 1);
 
-    let error = Client::new(&format!("{silent},{silent}2"), "t").unwrap_err();
-    assert!(error.to_string().contains("one tenant"), "{error}");
+    for second in [format!("{silent}2"), silent.replace("http:", "https:")] {
+        let error = Client::new(&format!("{second},{silent}"), "t").unwrap_err();
+        assert!(error.to_string().contains("same scheme and tenant"), "{error}");
+    }
 }
 
 #[tokio::test]
@@ -135,6 +137,51 @@ async fn mirror_skips_the_states_of_a_lagging_member() {
     let bookmarks = [3, 5].map(|revision| format!("{{\"type\":\"bookmark\",\"revision\":{revision},\"whole\":true}}\n"));
     let server = Server::start([page, response(200, &[], &bookmarks.concat())]).await;
     assert_eq!(server.client().mirror("a").await.unwrap().latest().revision(), 5);
+}
+
+#[tokio::test]
+async fn verdict_after_a_lost_attempt_counts_only_once_that_attempt_is_revoked() {
+    let refusal = |status, code| response(status, &[], &serde_json::to_string(&Problem::new(code, "no", "t")).unwrap());
+    let options = PutOptions::default();
+    for (revocation, outcome) in [
+        (response(200, &[], "{}"), Outcome::NotApplied),
+        (refusal(422, Code::IdempotencyMismatch), Outcome::Unknown),
+    ] {
+        let server = Server::start([String::new(), refusal(409, Code::KeyExists), revocation]).await;
+        let error = server.retrying_client().create("a", "one", &options).await.unwrap_err();
+        assert_eq!(error.outcome(), outcome, "{error}");
+        let keys = server.head_lines("idempotency-key: ");
+        assert_eq!(keys, [keys[0].as_str(); 3]);
+        assert_eq!(server.head_lines("kv-sequence: "), ["1"; 3]);
+    }
+
+    // An empty write would use up the caller's key.
+    let server = Server::start([String::new(), refusal(409, Code::KeyExists), response(200, &[], "{}")]).await;
+    let client = server.retrying_client().with_idempotency_key("job");
+    assert_eq!(client.create("a", "one", &options).await.unwrap_err().outcome(), Outcome::Unknown);
+    assert_eq!(server.requests().len(), 2);
+}
+
+#[tokio::test]
+async fn redirect_is_not_followed() {
+    let server = Server::start([302, 307].map(|status| response(status, &["location: /elsewhere"], ""))).await;
+    let custom = Client::builder(&server.endpoint).http(reqwest::Client::builder).build().unwrap();
+    for (client, expected) in [(server.client(), 302), (custom, 307)] {
+        let error = client.delete("a").await.unwrap_err();
+        assert!(matches!(error, Error::Unexpected { status, .. } if status == expected), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn queued_lock_waiters_share_one_outage() {
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = Client::new(&format!("http://{}/api/v1/tenants/acme", silent.local_addr().unwrap()), "t").unwrap();
+    let client = client.with_attempt_timeout(Duration::from_secs(1));
+    let options = LockOptions::default();
+    let lock = || client.lock("l", &options);
+    // The clock is simulated. Two outages would take 60 s.
+    let results = timeout(Duration::from_secs(50), async { tokio::join!(lock(), lock(), lock()) }).await;
+    assert!(matches!(results, Ok((Err(_), Err(_), Err(_)))));
 }
 
 #[tokio::test]

@@ -28,10 +28,10 @@ class CustomPool(Pool):
         chunks: Iterator[bytes] | AsyncIterator[bytes]
         with _as_unreachable():
             if isinstance(http, httpx.Client):
-                received = http.send(sent, auth=auth, stream=True)
+                received = http.send(sent, auth=auth, stream=True, follow_redirects=False)
                 chunks = _read_blocking(received)
             else:
-                received = await http.send(sent, auth=auth, stream=True)
+                received = await http.send(sent, auth=auth, stream=True, follow_redirects=False)
                 chunks = _read_asynchronously(received)
 
         async def read_chunk() -> bytes:

@@ -40,8 +40,7 @@ impl Acquisition {
     }
 
     /// Writes the record until it is ours, or until a read finds another holder.
-    pub(super) async fn attempt(&mut self) -> Result<Attempt, Error> {
-        let mut outage = Outage::default();
+    pub(super) async fn attempt(&mut self, outage: &mut Outage) -> Result<Attempt, Error> {
         // The last known write of our record.
         let mut own = None;
         loop {

@@ -8,16 +8,20 @@ use std::{
 use kvfleet_sync::locked::Locked;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use crate::data::outage::Outage;
+
 #[derive(Debug, Default)]
-pub(in crate::data) struct LockQueues(Locked<HashMap<String, Weak<Mutex<()>>>>);
+pub(in crate::data) struct LockQueues(Locked<HashMap<String, Weak<Mutex<Outage>>>>);
 
 impl LockQueues {
     /// Waits until the caller is the first in the key's queue. Dropping the result leaves the queue.
-    pub(super) async fn enter(&self, key: &str) -> OwnedMutexGuard<()> {
+    ///
+    /// Each waiter continues the outage of the one before it, so that their timeouts do not add up.
+    pub(super) async fn enter(&self, key: &str) -> OwnedMutexGuard<Outage> {
         self.queue(key).lock_owned().await
     }
 
-    fn queue(&self, key: &str) -> Arc<Mutex<()>> {
+    fn queue(&self, key: &str) -> Arc<Mutex<Outage>> {
         let mut queues = self.0.lock();
         if let Some(queue) = queues.get(key).and_then(Weak::upgrade) {
             return queue;

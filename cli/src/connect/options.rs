@@ -62,6 +62,8 @@ pub enum Need {
     Quorum,
     /// A `bounded` or `any` read, which a member also serves without a leader.
     LocalRead,
+    /// A quorum, on a route that may carry the user's password or session.
+    Login,
 }
 
 /// A token that the user has given.
@@ -150,9 +152,10 @@ impl ConnectOptions {
         self.endpoint.as_ref().map_or(Ok(()), |_| Err(Error::usage(message)))
     }
 
+    /// The variables may list several endpoints for the client libraries. The plugin uses the first.
     pub fn endpoint(&self) -> Option<String> {
-        let from_environment = || variable("KVFLEET_TLS_ENDPOINT").or_else(|| variable("KVFLEET_ENDPOINT"));
-        self.endpoint.clone().or_else(from_environment)
+        let listed = variable("KVFLEET_TLS_ENDPOINT").or_else(|| variable("KVFLEET_ENDPOINT"));
+        self.endpoint.clone().or_else(|| Some(listed?.split(',').next()?.trim().to_owned()))
     }
 
     pub(super) fn given_token(&self) -> Option<GivenToken> {

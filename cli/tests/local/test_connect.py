@@ -170,3 +170,8 @@ def test_variables_name_the_members_unless_a_flag_names_another_target(kv, group
     assert group.cluster_id in kv("status", "-o", "json", "--request-timeout=0").text
     assert "KVFLEET_ADMIN" in kv("failover", "--context", "staging", code=2).stderr
     assert "--admin" in kv("failover", "staging", code=2).stderr
+
+
+def test_first_of_the_clients_endpoints_is_used(group, kv):
+    kv.with_env(KVFLEET_ENDPOINT=f"{group.endpoint()} ,{group.endpoint()}")("put", "listed", "yes")
+    assert kv("get", "listed").text.strip() == "yes"

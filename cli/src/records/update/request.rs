@@ -65,7 +65,8 @@ impl Idempotency {
     ) -> Result<UpdateResponse> {
         let id = self.idempotency_key.clone().map_or_else(random_id, Ok)?;
         let attempt = |request| exchange(build(request).header(header::IDEMPOTENCY_KEY, format!("\"{id}\"")));
-        let attempts = Attempts::new(Effect::Idempotent, tenant.timeout().min(MAX_RETRY_TIME));
+        // With `Idempotent`, a refused retry would count as no effect, although a lost attempt may still be applied.
+        let attempts = Attempts::new(Effect::Repeatable, tenant.timeout().min(MAX_RETRY_TIME));
         let result = tenant.retry(attempts, method, resource, attempt).await;
         result.map_err(|mut error| {
             if error.kind == ErrorKind::OutcomeUnknown {

@@ -9,7 +9,7 @@ mod users;
 
 use kvfleet_api::Code;
 
-use crate::{context::Context, error::Result};
+use crate::{connect::Need, context::Context, error::Result};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -30,7 +30,10 @@ pub enum Command {
 }
 
 pub async fn run(command: Command, context: &Context) -> Result<()> {
-    let tenant = context.tenant().await?;
+    let tenant = match command {
+        Command::Login(_) | Command::Logout => context.tenant_for(Need::Login).await?,
+        _ => context.tenant().await?,
+    };
     let output = context.output;
     let result = match command {
         Command::Whoami => login::whoami(&tenant, output).await,

@@ -151,6 +151,13 @@ find: entry.phase == MovePhase::Finishing
 replace: entry.phase != MovePhase::Copying
 check: [cargo, test, --locked, -p, kvfleet-cli, --lib, --, "operations::placement"]
 ---
+name: own-credential-goes-to-a-published-address
+proves: an address in a Secret gets only the token of that Secret
+file: cli/src/connect/tenant.rs
+find: '.filter(|_| sends_only_its_token)'
+replace: '.filter(|_| sends_only_its_token || options.grant.is_none())'
+check: [dev/pytest, cli/tests/api/test_team_access.py, -k, only_the_token_of_its_secret]
+---
 name: a-slow-cluster-is-called-healthy
 proves: kubectl kv does not call a cluster healthy whose clients wait for a member
 file: cli/src/fleet/diagnosis.rs

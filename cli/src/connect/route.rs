@@ -21,7 +21,7 @@ pub(super) enum Route {
     Published(Location),
 }
 
-/// Tries the members, the published address and the relay, in that order.
+/// Tries the members. If that is denied, it tries the address in `secret`, and then the relay.
 ///
 /// The members come first, because only that route reaches each of them, also without a quorum. The API server denies it to a team.
 pub(super) async fn choose(kubernetes: &Kubernetes, tenant: &Tenant, secret: Option<&Secret>, need: Need) -> Result<Route> {
@@ -30,7 +30,8 @@ pub(super) async fn choose(kubernetes: &Kubernetes, tenant: &Tenant, secret: Opt
     let shard = status.and_then(|status| status.shard).unwrap_or(0);
     let members_error = match Tunnel::to_members(kubernetes, &namespace, cluster, shard, need).await {
         Ok(tunnel) => return Ok(Route::Forwarded(tunnel)),
-        Err(error) => error,
+        Err(error) if error.kind == ErrorKind::Denied => error,
+        Err(error) => return Err(error),
     };
 
     if let Some(secret) = secret
@@ -38,18 +39,19 @@ pub(super) async fn choose(kubernetes: &Kubernetes, tenant: &Tenant, secret: Opt
     {
         return Ok(Route::Published(published));
     }
-    if members_error.kind != ErrorKind::Denied {
-        return Err(members_error);
-    }
 
     let relay = ClusterNames::new(cluster).relay_pod();
     let relay_error = match Tunnel::to_pod(kubernetes, &namespace, &relay, PORT_DATA).await {
         Ok(tunnel) => return Ok(Route::Forwarded(tunnel)),
         Err(error) => error,
     };
+    let address = match secret {
+        Some(_) => "to set spec.service.externalUrl",
+        None => "for its external address, which only the token of a Secret uses without --endpoint",
+    };
     let mut message = format!(
-        "cannot reach KvCluster {namespace}/{cluster}: ask its owner to set spec.service.externalUrl, or to add it to the chart's `relays` \
-         and bind you to the Role {cluster}-relay; or pass --endpoint. To forward to its members, {members_error}"
+        "cannot reach KvCluster {namespace}/{cluster}: pass --endpoint, or ask its owner {address}, or to add it to the chart's `relays` \
+         and bind you to the Role {cluster}-relay. To forward to its members, {members_error}"
     );
     if relay_error.kind != ErrorKind::Denied {
         message = format!("{relay_error}; {message}");

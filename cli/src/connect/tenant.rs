@@ -21,7 +21,7 @@ use tokio::sync::{Mutex, OnceCell};
 use super::{
     kubernetes::Kubernetes,
     location::{Location, Traffic, Trust, not_provisioned, parse_endpoint, secret_text},
-    options::{ConnectOptions, GivenToken, NO_TIMEOUT, retry_timeout},
+    options::{ConnectOptions, GivenToken, NO_TIMEOUT, Need, retry_timeout},
     retry::{Attempts, fetch, send},
     route::{self, Route},
     session::SessionFiles,
@@ -129,7 +129,10 @@ impl TenantConnection {
 
         let mut tunnel = None;
         if endpoint.is_none() {
-            let route = Box::pin(route::choose(kubernetes, tenant, secret.as_ref().ok(), options.need)).await;
+            // Whoever may edit the Secret chooses its address, so only the token of that same Secret goes there.
+            let sends_only_its_token = matches!(credential, Credential::Secret(_)) && options.need != Need::Login;
+            let secret = secret.as_ref().ok().filter(|_| sends_only_its_token);
+            let route = Box::pin(route::choose(kubernetes, tenant, secret, options.need)).await;
             match route.map_err(|error| with_denied_secret(error, &credential))? {
                 Route::Forwarded(opened) => tunnel = Some(opened),
                 Route::Published(published) => location = published,

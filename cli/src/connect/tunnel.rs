@@ -320,7 +320,7 @@ impl Forwarder {
     /// Without a quorum no pod is ready, but a member that has kept running still serves local reads.
     async fn candidates(&self, cluster: &str, shard: u32, need: Need) -> Result<Vec<Member>> {
         let mut pods = self.pods(cluster).await?;
-        if need == Need::Quorum || pods.iter().any(is_ready) {
+        if need != Need::LocalRead || pods.iter().any(is_ready) {
             pods.retain(is_ready);
         } else {
             pods.retain(|pod| running_since(pod).is_some());

@@ -64,7 +64,7 @@ def publish(api, namespace, storage, group):
     return write
 
 
-def use_all_commands(kv):
+def use_all_commands(kv, *login_flags):
     kv("put", "a", "x")
     assert kv("get", "a").text == "x"
     kv("export", "-f", "dump.ndjson")
@@ -74,9 +74,9 @@ def use_all_commands(kv):
     assert kv("usage", "-o", "json").json()["keys"]["used"] == 1
     assert "this shows only member" in kv("slowlog").stderr
     kv("user", "add", "ada", "--allow", "r", "--password-stdin", "--grant", "admin", stdin=PASSWORD)
-    kv("login", "ada", "--password-stdin", stdin=PASSWORD)
-    assert kv.subject() == "user:ada"
-    kv("logout")
+    kv("login", "ada", "--password-stdin", *login_flags, stdin=PASSWORD)
+    assert kv.subject(*login_flags) == "user:ada"
+    kv("logout", *login_flags)
     kv("user", "rm", "ada", "--yes", "--grant", "admin")
 
 
@@ -88,8 +88,9 @@ def test_without_an_address_or_a_relay_the_error_names_both(team, publish, stora
 
 
 def test_published_address_serves_all_commands(team, publish, group):
-    publish(externalEndpoint=f"https://127.0.0.1:{group.members[0].data}{PATH}")
-    use_all_commands(team)
+    address = f"https://127.0.0.1:{group.members[0].data}"
+    publish(externalEndpoint=address + PATH)
+    use_all_commands(team, "-t", "cache", "--endpoint", address)
 
 
 class Ingress(Handler):
@@ -112,6 +113,27 @@ def test_token_goes_only_to_a_verified_address(team, publish, group, tmp_path):
         assert set(ingress.seen) == {f"Bearer {group.token()}"}
 
 
+def test_published_address_gets_only_the_token_of_its_secret(kv, team, publish, tmp_path):
+    issue(tmp_path, "ca")
+    issue(tmp_path, "ingress", ca="ca", extensions="subjectAltName=IP:127.0.0.1")
+    (tmp_path / "token").write_text("personal")
+    with Server(Ingress, server_tls(tmp_path, "ingress")) as ingress:
+        publish(**{"externalEndpoint": ingress.url + PATH, "ca.crt": (tmp_path / "ca.crt").read_text()})
+        for refused in [
+            team.with_env(KVFLEET_TOKEN="personal")("get", "a", code=5),
+            team("get", "a", "--token-file", tmp_path / "token", code=5),
+            team("login", "ada", "--password-stdin", stdin=PASSWORD, code=5),
+            team("logout", "--grant", "admin", code=5),
+        ]:
+            assert "without --endpoint" in refused.stderr
+        # This user may forward to the members, and the cluster has none.
+        assert kv("get", "a", code=None).code != 0
+        assert ingress.seen == []
+
+        team("del", "a", code=None)
+        assert ingress.seen
+
+
 def test_relay_serves_all_commands_and_opens_no_member(api, namespace, storage, chart, team, publish, group):
     publish()
     stateful_set, role = (next(one for one in chart if one["kind"] == kind) for kind in ("StatefulSet", "Role"))
@@ -128,6 +150,9 @@ def test_relay_serves_all_commands_and_opens_no_member(api, namespace, storage, 
     with background(relay), Kubelet(api, storage, group, pods=pods) as kubelet:
         wait_for("the relay", lambda: socket.create_connection(("127.0.0.1", port)), retry_on=ConnectionRefusedError).close()
         use_all_commands(team)
+        with Server(Ingress) as ingress:
+            publish(externalEndpoint=ingress.url + PATH)
+            assert team.with_env(KVFLEET_TOKEN=group.token())("get", "a").text == "x"
         assert set(kubelet.seen) == {"demo-relay-0"}
 
         with Kubernetes(Path(team.environment["KUBECONFIG"])).http() as http:

@@ -132,7 +132,7 @@ fn unclear(shard: &ShardEvidence<'_>) -> Diagnosis {
         facts.join(", "),
         "Run this command again in 30s, and see `kubectl kv top`",
     );
-    diagnosis.degrades_health = true;
+    diagnosis.degrades_health = !shard.is_only_one_tenant_slow();
     diagnosis
 }
 

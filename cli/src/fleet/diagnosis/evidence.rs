@@ -208,6 +208,16 @@ impl<'a> ShardEvidence<'a> {
         self.slow_tenants.iter().any(|tenant| !culprits.contains(&tenant.as_str()))
     }
 
+    /// Whether one tenant has high latency, while other tenants, commits and read barriers do not.
+    pub fn is_only_one_tenant_slow(&self) -> bool {
+        let Some(slow) = self.slow_tenants.iter().find(|tenant| *tenant != OTHER_TENANTS) else {
+            return false;
+        };
+        let signals = self.members.iter().map(|member| member.signals);
+        let mut shared = signals.flat_map(|signals| [signals.commit, signals.read_barrier]);
+        !self.is_slow_beside(&[slow.as_str()]) && shared.all(|latency| Level::of(latency) < Level::High)
+    }
+
     /// Whether a fault of these members delays requests.
     ///
     /// A commit waits for the leader and for the fastest majority. So a minority of followers delays only the requests that it serves.

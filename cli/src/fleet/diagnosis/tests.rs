@@ -272,15 +272,20 @@ fn cause_and_culprit_follow_from_the_evidence() {
 #[rustfmt::skip]
 fn health_is_degraded_unless_only_the_culprit_waits() {
     let healthy = Shard::healthy;
-    let victim = json!({"name": "victim", "requests": 400, "latency": latency(400, 40, 200)});
+    let waiting = |name| json!({"name": name, "requests": 400, "latency": latency(400, 40, 200)});
+    let one_waits = || healthy().slow().tenant(waiting("first"));
     let cases = [
         ("no incident", healthy(), false),
         ("a rate limit", healthy().rate_limited(800), false),
         ("a culprit beside protected neighbours", healthy().slow().batches(), false),
-        ("a culprit that delays a neighbour", healthy().slow().batches().tenant(victim), true),
+        ("a culprit that delays a neighbour", healthy().slow().batches().tenant(waiting("victim")), true),
         ("the only tenant", healthy().slow().without_light_tenants().flood(100), true),
         ("a member's fault", healthy().stalls(&[B], 20, 650), true),
         ("an unclear cause", healthy().slow(), true),
+        ("an unclear cause of one tenant", one_waits(), false),
+        ("an unclear cause of two tenants", one_waits().tenant(waiting("second")), true),
+        ("an unclear cause of the only tenant", healthy().slow().without_light_tenants().tenant(waiting("first")), true),
+        ("an unclear cause of slow commits", one_waits().with(&[A], |signals| signals.commit = latency(2_000, 40, 200)), true),
     ];
 
     for (name, shard, expected) in cases {

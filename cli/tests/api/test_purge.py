@@ -21,14 +21,17 @@ def test_status_shows_owner_size_and_age(status_reader, retained):
 
 def test_nothing_is_requested_without_confirmation_and_permission(kv, kv_as, retained):
     assert "500.00 KiB of Tenant shop/cache, retained for 3d" in kv("purge", "shop--cache", code=2).stderr
-    assert "omits the 2 smallest" in kv("purge", "live", "--yes", code=3).stderr
+    unlisted = kv("purge", "live", "--yes", code=3).stderr
+    assert "omits the 2 smallest" in unlisted and "deletionPolicy: Delete" in unlisted
     assert "patch kvclusters.kvfleet.dev" in kv_as(VIEW)("purge", "shop--cache", "--yes", code=5).stderr
     retained.maintain(paused=True)
     assert "paused" in kv("purge", "shop--cache", "--yes", code=4).stderr
     assert "purge" not in retained.maintenance()
 
 
-@pytest.mark.parametrize(("refusal", "code", "text"), [(None, 0, "purged tenant shop--cache"), ("it is in use", 4, "not purged: it is in use")])
+@pytest.mark.parametrize(
+    ("refusal", "code", "text"), [(None, 0, "purged tenant shop--cache"), ("it is in use", 4, "not purged: it is in use")]
+)
 def test_result_is_the_operators(kv, retained, refusal, code, text):
     with kv.background("purge", "shop--cache", "--yes") as purge:
         request = retained.await_maintenance("purge")

@@ -269,6 +269,13 @@ find: '.chain(imposed.or(ceiling))'
 replace: '.chain(ceiling.filter(|_| imposed.is_none()))'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "members_always_get_the_limits_of_the_model"]
 ---
+name: stale-listing-creates-a-destroyed-tenant
+proves: the resync does not create a tenant again that was destroyed after the listing
+file: operator/src/tenant/cleanup/orphan.rs
+find: 'current.is_none_or('
+replace: 'current.is_some_and('
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, policy_holds_without_a_usable_tenant]
+---
 name: tenant-claims-a-foreign-name
 proves: with Namespaced naming, tenantName cannot take the name of another namespace
 file: crds/src/cluster/naming.rs

@@ -144,10 +144,11 @@ impl Policies {
         }
     }
 
-    /// Returns the highest value that the tenant can have: its override, or else the ceiling.
+    /// Returns the highest value that the tenant can have: its override, or else the ceiling, and at most an implied burst.
     pub fn bound(&self, path: &'static str, unit: Unit) -> Option<u64> {
         let imposed = self.read_override(path, unit).ok().flatten();
-        imposed.or_else(|| read(&self.ceilings, path, unit).ok().flatten())
+        let bound = imposed.or_else(|| read(&self.ceilings, path, unit).ok().flatten());
+        bound.into_iter().chain(self.implied_burst(path).ok().flatten()).min()
     }
 
     /// Whether the tenant or the cluster sets `maxValueSize`, so that the built-in default does not apply.
@@ -182,15 +183,29 @@ impl Policies {
             let [own, ceiling] = [&self.own, &self.ceilings].map(|policy| policy.get(path).cloned().unwrap_or_default());
             resolved.excess.get_or_insert(PolicyError::AboveCeiling { path, own, ceiling });
         }
+        if let Some(burst) = self.implied_burst(path)?.filter(|burst| *burst <= value) {
+            resolved.sources.insert(path, LimitSource::Override);
+            return Ok(Some(burst));
+        }
         Ok(Some(value))
     }
 
-    /// An override of the rate implies one of the burst. Otherwise a throttled tenant could keep its speed with a large burst.
+    /// Returns the value that replaces the default and the ceiling. An implied burst does so only if the rate is exempt from its ceiling.
     fn read_override(&self, path: &'static str, unit: Unit) -> Result<Option<u64>, PolicyError> {
-        match read(&self.overrides, path, unit)? {
-            None if path == BURST => Ok(read(&self.overrides, RATE, unit)?.map(default_burst)),
-            value => Ok(value),
+        let Some(burst) = self.implied_burst(path)? else {
+            return read(&self.overrides, path, unit);
+        };
+        let rate = read(&self.overrides, RATE, unit)?;
+        let is_exempt = read(&self.ceilings, RATE, unit)?.is_some_and(|ceiling| rate > Some(ceiling));
+        Ok(is_exempt.then_some(burst))
+    }
+
+    /// An override of the rate alone also limits the burst. Otherwise a throttled tenant could keep its speed with a large burst.
+    fn implied_burst(&self, path: &'static str) -> Result<Option<u64>, PolicyError> {
+        if path != BURST || self.overrides.contains_key(BURST) {
+            return Ok(None);
         }
+        Ok(read(&self.overrides, RATE, Unit::Count)?.map(default_burst))
     }
 
     fn check_range(&self, limit: &Limit, value: u64, built_in: Option<u64>) -> Result<(), PolicyError> {

@@ -3,10 +3,16 @@
 pub mod metrics;
 pub mod purge;
 
-use std::cmp::Reverse;
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
-use kvfleet_api::tenant::{TenantReport, TenantState};
-use kvfleet_crds::{KvCluster, cluster::RetainedTenant};
+use kvfleet_api::tenant::{TenantReport, TenantState, policy::Unit};
+use kvfleet_crds::{
+    KvCluster,
+    cluster::{Naming, RetainedTenant},
+};
 
 use super::observe::copies::TenantCopy;
 use crate::{
@@ -42,6 +48,24 @@ pub fn record(context: &Context, cluster: &KvCluster, shard: u32, tenants: &[Ten
     if context.retained.record_listing(cluster, shard, &listing) {
         context.triggers.cluster(reference(&key(cluster)));
     }
+}
+
+/// Returns the namespaces that get no new tenant, because their retained data in status exceeds the storage ceiling.
+pub fn full_namespaces(cluster: &KvCluster) -> BTreeSet<String> {
+    let tenancy = &cluster.spec.tenancy;
+    let ceiling = tenancy.ceilings.values().remove("quota.storage");
+    let ceiling = ceiling.and_then(|text| Unit::Bytes.parse(&text).ok());
+    let Some(ceiling) = ceiling.filter(|_| tenancy.naming() == Naming::Namespaced) else {
+        return BTreeSet::new();
+    };
+
+    let mut totals = BTreeMap::<&str, u64>::new();
+    for entry in cluster.status.iter().flat_map(|status| &status.retained_tenants) {
+        let total = totals.entry(entry.owner.split('/').next().unwrap_or_default()).or_default();
+        *total = total.saturating_add(entry.storage.bytes().unwrap_or(0));
+    }
+    totals.retain(|namespace, total| *total > ceiling && Some(*namespace) != cluster.metadata.namespace.as_deref());
+    totals.into_keys().map(str::to_owned).collect()
 }
 
 /// Identifies one release of one tenant. An adoption or a release changes the revision, and a restore changes the tenant's id. The

@@ -14,7 +14,10 @@ use std::sync::Arc;
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason, names::adoption_annotation};
 
-use super::names::{TenantNames, owner};
+use super::{
+    names::{TenantNames, owner},
+    retained::full_namespaces,
+};
 use rejection::TenantRejection;
 use resolve::{Resolution, Settings, resolve};
 
@@ -78,6 +81,14 @@ pub fn validate(
         return Err(TenantRejection {
             reason: Reason::TENANT_NAME_TAKEN,
             message,
+        });
+    }
+    if name_owner == NameOwner::Free && full_namespaces(cluster).contains(&names.namespace) {
+        return Err(TenantRejection {
+            reason: Reason::EXCEEDS_CEILING,
+            message: "the retained data of this namespace's deleted Tenants exceeds tenancy.ceilings.quota.storage: adopt it with Tenants \
+                      of the same names, or ask the team that runs the cluster to purge what you no longer need"
+                .to_owned(),
         });
     }
     Ok(with_settings(tenant, cluster, settings))
@@ -190,6 +201,26 @@ mod tests {
                 settings: Settings::default(),
             }
         );
+    }
+
+    #[test]
+    fn retained_data_above_the_ceiling_blocks_only_new_tenants_of_its_namespace() {
+        let retained = |owner| format!("{{name: n, owner: {owner}, shard: 0, storage: 1Gi, since: '{EARLY}', id: i}}");
+        let status = format!("retainedTenants: [{}]", ["apps/a", "apps/b", "shop/a"].map(retained).join(", "));
+        for (namespace, naming, ceiling, name_owner, is_rejected) in [
+            ("storage", "Namespaced", "2047Mi", NameOwner::Free, true),
+            ("storage", "Namespaced", "2Gi", NameOwner::Free, false),
+            ("storage", "Namespaced", "2047Mi", NameOwner::Own, false),
+            ("storage", "Global", "2047Mi", NameOwner::Free, false),
+            ("apps", "Namespaced", "2047Mi", NameOwner::Free, false),
+        ] {
+            let tenancy = format!("tenancy: {{naming: {naming}, ceilings: {{quota: {{storage: {ceiling}}}}}}}");
+            let mut cluster = cluster("", &tenancy);
+            cluster.metadata.namespace = Some(namespace.to_owned());
+            cluster.status = serde_yaml::from_str(&status).unwrap();
+            let result = verdict(&tenant("acme", "u1", EARLY, ""), Some(&cluster), &[], name_owner);
+            assert_eq!(result.is_err(), is_rejected, "{namespace} {tenancy} {name_owner:?}");
+        }
     }
 
     #[test]

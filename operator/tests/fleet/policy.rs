@@ -172,7 +172,9 @@ async fn namespaces_install_the_same_tenant_and_one_is_throttled() -> Result<()>
     // Retained data above the ceiling blocks the new tenants of one namespace until it is adopted.
     run.edit_cluster(json!({ "tenancy": { "ceilings": { "quota": { "storage": "10Mi" } } } }))
         .await?;
+    let uid = teams[1].get(TENANT, "cache")?.uid().to_owned();
     run.state.send_modify(|state| {
+        state.deletable.insert(uid);
         let tenants = &mut state.groups.get_mut(&0).unwrap().tenants;
         tenants.get_mut("run-0002--cache").unwrap()["usage"] = json!({ "storage": 11 << 20, "keys": 10 });
     });

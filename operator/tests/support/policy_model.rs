@@ -86,7 +86,7 @@ impl Policy {
 
     /// Whether the Tenant stays within the ceilings that no override replaces.
     pub fn accepts(&self, tenant: &str) -> bool {
-        let is_within = |path| self.imposed(tenant, path).is_some() || self.own(tenant, path) <= Some(self.highest(tenant, path));
+        let is_within = |path| self.imposed(tenant, path).is_some() || self.own(tenant, path) <= Some(self.ceiling(path));
         let max_ttl = self.value(tenant, "ttl.max");
         let is_max_imposed = self.imposed(tenant, "ttl.max") == Some(max_ttl) && self.own(tenant, "ttl.max") != Some(max_ttl);
         let default_ttl = self.own(tenant, "ttl.default").min(Some(self.highest(tenant, "ttl.default")));
@@ -131,7 +131,12 @@ impl Policy {
     }
 
     fn highest(&self, tenant: &str, path: &str) -> u64 {
-        self.imposed(tenant, path).or(self.ceilings.get(path).copied()).unwrap_or(NO_LIMIT)
+        let highest = self.imposed(tenant, path).unwrap_or(self.ceiling(path));
+        highest.min(self.implied_burst(tenant, path).unwrap_or(NO_LIMIT))
+    }
+
+    fn ceiling(&self, path: &str) -> u64 {
+        self.ceilings.get(path).copied().unwrap_or(NO_LIMIT)
     }
 
     fn own(&self, tenant: &str, path: &str) -> Option<u64> {
@@ -140,8 +145,15 @@ impl Policy {
 
     fn imposed(&self, tenant: &str, path: &str) -> Option<u64> {
         let values = self.overrides.get(tenant)?;
-        let implied = values.get(RATE).filter(|_| path == BURST).map(|rate| 2 * rate);
+        let is_exempt = values.get(RATE).is_some_and(|rate| *rate > self.ceiling(RATE));
+        let implied = self.implied_burst(tenant, path).filter(|_| is_exempt);
         values.get(path).copied().or(implied)
+    }
+
+    fn implied_burst(&self, tenant: &str, path: &str) -> Option<u64> {
+        let values = self.overrides.get(tenant)?;
+        let rate = values.get(RATE).filter(|_| path == BURST && !values.contains_key(BURST));
+        rate.map(|rate| 2 * rate)
     }
 }
 

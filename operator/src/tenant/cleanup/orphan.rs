@@ -78,6 +78,12 @@ pub async fn restrict(context: &Context, cluster: &KvCluster, members: &ShardMem
 }
 
 async fn store(members: &ShardMembers, stored: &TenantReport, settings: Settings, confirmation: Confirmation) -> Result<(), Error> {
+    // The listing can be seconds old, and a put would create a tenant again that was destroyed since. The next resync sees any change.
+    let current = members.tenant(&stored.name).await?;
+    if current.is_none_or(|current| (current.id, current.revision) != (stored.id, stored.revision)) {
+        return Ok(());
+    }
+
     let mut request = TenantRequest::from(stored);
     request.config.limits = settings.limits;
     request.weight = settings.weight;

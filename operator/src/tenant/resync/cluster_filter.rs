@@ -16,7 +16,7 @@ use kvfleet_crds::{
 use crate::{
     floor,
     runtime::key::Key,
-    tenant::{apply::route, observe::redis_port::RedisPort, shared::SharedState},
+    tenant::{apply::route, observe::redis_port::RedisPort, retained::full_namespaces, shared::SharedState},
 };
 
 /// Holds the last observed summary of each cluster.
@@ -49,6 +49,7 @@ struct ClusterSummary {
     redis: Option<RedisPort>,
     /// A request starts a resync, and its result ends the wait of a Tenant.
     pending_purge: Option<Purge>,
+    full_namespaces: BTreeSet<String>,
     /// The names of the OIDC issuers.
     issuers: Vec<String>,
     /// The annotations that consent to an adoption, with their values.
@@ -167,6 +168,7 @@ impl ClusterSummary {
             external_url: cluster.and_then(|cluster| cluster.spec.service.external_url.clone()),
             redis: cluster.map(RedisPort::of),
             pending_purge: cluster.and_then(KvCluster::pending_purge).cloned(),
+            full_namespaces: cluster.map(full_namespaces).unwrap_or_default(),
             issuers: issuers.map(|issuer| issuer.name.clone()).collect(),
             adoptions: annotations
                 .filter(|(key, _)| key.starts_with(ANNOTATION_ADOPT_PREFIX))

@@ -14,9 +14,13 @@ use crate::tenant::validate::resolve::{self, Settings};
 
 pub const ACCESS: &str = "access";
 
-/// Lists the limits of the tenant `name`. Without `stored`, it lists only the ceilings.
+/// Lists the limits of the tenant `name`. `stored` must be this Tenant's own. Without it, only the cluster's ceilings are listed.
 pub fn list(spec: &TenantSpec, name: &str, cluster: &KvCluster, stored: Option<&TenantReport>) -> Vec<LimitStatus> {
-    let policies = resolve::policies(spec, name, cluster);
+    let mut policies = resolve::policies(spec, name, cluster);
+    if stored.is_none() {
+        // The name, and with it the override, may belong to another team.
+        policies.overrides.clear();
+    }
     let resolution = resolve::resolve(spec, name, cluster).ok();
     let settings = stored.map(Settings::of);
 
@@ -97,6 +101,7 @@ mod tests {
 
         stored.config.limits.access = Access::ReadWrite;
         assert_eq!(rows(Some(&stored)).len(), listed.len() - 1, "the members do not enforce the access");
-        assert_eq!(rows(None)[..2], ["quota.storage - - 10Mi", "ttl.max - - 1h"]);
+        let ceilings = ["quota.storage - - 10Mi", "ttl.max - - 1h", "weight - - 5"];
+        assert_eq!(rows(None), ceilings, "the override may be that of another team");
     }
 }

@@ -313,6 +313,30 @@ mod tests {
     }
 
     #[test]
+    fn override_of_the_rate_raises_the_burst_only_as_an_exemption() {
+        let ceilings = "ceilings: {rateLimit: {requestsPerSecond: 2000, burst: 500}}";
+        let cluster = |policy: &str, rate: &str| tenancy(&format!("{policy}, overrides: [{{tenant: acme, rateLimit: {{{rate}}}}}]"));
+        for (policy, rate, burst) in [
+            (ceilings, "requestsPerSecond: 100", 200),
+            (ceilings, "requestsPerSecond: 1000", 500),
+            (ceilings, "requestsPerSecond: 2000", 500),
+            (ceilings, "requestsPerSecond: 2001", 4_002),
+            (ceilings, "requestsPerSecond: 1000, burst: 3000", 3_000),
+            ("defaults: {rateLimit: {burst: 300}}", "requestsPerSecond: 1000", 300),
+            ("defaults: {rateLimit: {burst: 300}}", "requestsPerSecond: 100", 200),
+        ] {
+            let limits = resolve(&spec(""), &cluster(policy, rate)).unwrap();
+            assert_eq!(limits.rate_limit.burst, burst, "{policy} {rate}");
+        }
+
+        let throttled = cluster(ceilings, "requestsPerSecond: 1000");
+        let restricted = Settings::restricted(&crate::tenant::fixtures::stored_tenant(), &throttled);
+        assert_eq!(restricted.limits.rate_limit.burst, 500);
+        let rejection = resolve(&spec("rateLimit: {burst: 501}"), &throttled).unwrap_err();
+        assert_eq!(rejection.reason, Reason::EXCEEDS_CEILING);
+    }
+
+    #[test]
     fn default_is_clamped_to_its_ceiling() {
         let limits = resolve(
             &spec(""),

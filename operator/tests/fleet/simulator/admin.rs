@@ -66,7 +66,7 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
             group.settings = json!({ "revision": group.revision, "settings": body });
             Ok(group.settings.clone())
         }
-        ("GET", ["tenants"]) => Ok(group.tenants.values().cloned().collect()),
+        ("GET", ["tenants"]) => Ok(group.tenants.values().chain(&state.stale_tenants).cloned().collect()),
         ("GET", ["tenants", name]) => group
             .tenants
             .get(*name)

@@ -53,6 +53,8 @@ pub struct SimState {
     pub lost_readiness: HashSet<String>,
     /// The number of reads of a single tenant so far.
     pub tenant_reads: u64,
+    /// Tenants that every listing includes, as if they were destroyed just after it.
+    pub stale_tenants: Vec<Value>,
     /// The versions whose members serve below the floor, each with its highest level.
     pub old_versions: HashMap<String, u32>,
     /// UIDs of all objects that have existed.

@@ -48,8 +48,7 @@ func (c *Client) attempt(ctx context.Context, r *request, limits timeouts) (*res
 	used := c.credentials.get(reloadInterval)
 	resp, err := c.roundTrip(ctx, used, r, limits)
 
-	var untrusted *tls.CertificateVerificationError
-	if details(err).Status == http.StatusUnauthorized || (errors.As(err, &untrusted) && !details(err).OutcomeUnknown) {
+	if details(err).Status == http.StatusUnauthorized || (isUntrusted(err) && !details(err).OutcomeUnknown) {
 		if reloaded := c.credentials.get(0); reloaded != used {
 			used = reloaded
 			resp, err = c.roundTrip(ctx, used, r, limits)
@@ -61,6 +60,11 @@ func (c *Client) attempt(ctx context.Context, r *request, limits timeouts) (*res
 		return c.roundTrip(ctx, used, r, limits)
 	}
 	return resp, err
+}
+
+func isUntrusted(err error) bool {
+	_, found := errors.AsType[*tls.CertificateVerificationError](err)
+	return found
 }
 
 func rejectsTimeout(err error) bool {
@@ -76,6 +80,12 @@ func (c *Client) roundTrip(ctx context.Context, via connection, r *request, limi
 	resp, err := x.send(r, limits.server)
 	if err != nil || resp.stream == nil {
 		x.close()
+	}
+
+	if isUntrusted(err) {
+		r.untrusted = append(r.untrusted, via)
+	} else {
+		r.untrusted = nil
 	}
 
 	// If a reused connection breaks, net/http resends a write that has an idempotency key. It resends other writes only if it sent nothing.
@@ -206,9 +216,11 @@ func (x *exchange) broken(err error) error {
 
 	// The client's own timeouts must not look like the end of the caller's context.
 	if x.ctx.Err() != nil {
-		err = fmt.Errorf("%s was silent for %v", x.via.apiURL, x.silence)
+		err = fmt.Errorf("%s was silent for %v", x.via.apiURL, x.silence.Round(100*time.Millisecond))
 	} else if errors.Is(err, context.DeadlineExceeded) {
 		err = errors.New(err.Error())
+	} else if isUntrusted(err) {
+		err = fmt.Errorf("%s: %w; check the endpoint's host name, and use the Secret's ca.crt as the CA (KVFLEET_CA)", x.via.apiURL, err)
 	}
 
 	failure := causedBy(fmt.Errorf("%w: %w", ErrUnreachable, err))
@@ -218,6 +230,11 @@ func (x *exchange) broken(err error) error {
 
 // rejected leaves the endpoint if its member cannot serve or is cut off from the leader, or if a proxy cannot reach it.
 func (x *exchange) rejected(err *Error) error {
+	// The endpoint may have the wrong port, or belong to another server.
+	if err.Code == "" || err.Code == "route-not-found" {
+		err.Detail = x.via.apiURL + ": " + err.Detail
+	}
+
 	var isUnavailable bool
 	switch err.Code {
 	case "quarantined", "draining", "too-stale":

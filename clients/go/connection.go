@@ -86,6 +86,20 @@ func (c *credentials) noteNoLeader(sentAt time.Time) (isCutOff bool) {
 	return c.noLeaderUntil.Sub(c.noLeaderFrom) >= maxElection
 }
 
+// distrustsAll rereads the CA, and reports whether every endpoint has failed verification against its current content.
+func (c *credentials) distrustsAll(failed []connection) bool {
+	current := c.get(0)
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, apiURL := range c.apiURLs {
+		if !slices.ContainsFunc(failed, func(f connection) bool { return f.apiURL == apiURL && f.calls == current.calls }) {
+			return false
+		}
+	}
+	return true
+}
+
 func (c *credentials) closeConnections() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,7 +120,7 @@ func parseEndpoints(texts []string) (apiURLs []string, tenant string, err error)
 
 		prefix, named, _ := strings.Cut(endpoint.EscapedPath(), tenantsPath)
 		if len(apiURLs) > 0 && (named != tenant || !strings.HasPrefix(apiURLs[0], endpoint.Scheme+":")) {
-			return nil, "", invalid("the endpoint %q differs from the first: all need the same scheme and tenant", text)
+			return nil, "", invalid("the endpoints %q and %q need the same scheme and tenant", texts[0], text)
 		}
 		tenant = named
 		if apiURL := endpoint.Scheme + "://" + endpoint.Host + prefix + "/api/v1"; !slices.Contains(apiURLs, apiURL) {

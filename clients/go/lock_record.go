@@ -176,6 +176,7 @@ func (c *claim) removeWithRetries(ctx context.Context, revision uint64) (err err
 	ctx, cancel := context.WithTimeout(ctx, c.ttl)
 	defer cancel()
 	send := func(r *request) (*response, error) {
+		r.retriesUntrusted = true
 		return c.client.sendWithin(ctx, r, min(c.ttl, c.client.config.unreachableTimeout))
 	}
 

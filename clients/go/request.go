@@ -37,6 +37,10 @@ type request struct {
 	ignoresTimeout bool
 	// mayBeApplied is set once a copy of this write was sent whose outcome is unknown.
 	mayBeApplied bool
+	// untrusted has the connections of the latest consecutive attempts that failed certificate verification.
+	untrusted []connection
+	// retriesUntrusted keeps the request going even if every endpoint has failed certificate verification.
+	retriesUntrusted bool
 }
 
 type response struct {

@@ -101,6 +101,10 @@ func (c *Client) attemptWithRetries(ctx context.Context, r *request, window time
 			maySucceed = failure.Retryable && !failure.isVerdict()
 		}
 
+		if isUntrusted(err) && !r.retriesUntrusted && c.credentials.distrustsAll(r.untrusted) {
+			return nil, err
+		}
+
 		delay := delays.next(err)
 		if !maySucceed || delay >= time.Until(end) {
 			return nil, err

@@ -16,7 +16,7 @@ import schemathesis
 from harness import member as members
 from harness.programs import TIMEOUT, wait_for
 
-from both_clients import in_thread
+from both_clients import Proxy, in_thread
 from kvfleet import Client, Refused, Rule, Unreachable
 from kvfleet.trust import trusting
 
@@ -108,10 +108,36 @@ def test_watch_over_tls_delivers_changes_and_ends_with_close(member, admin, conn
 
 @pytest.mark.parametrize("ca", [None, "ca.crt"], ids=["system roots", "another CA"])
 def test_certificate_from_an_untrusted_ca_is_rejected(member, connect, ca):
-    client = connect(tls_endpoint(member), member.tokens["team"], ca=ca and member.certs / ca).repeating(0)
-    with client, pytest.raises(Unreachable, match="CERTIFICATE_VERIFY_FAILED") as raised:
-        client.put("a", "1")
-    assert raised.value.outcome == "not-applied"
+    client = connect(tls_endpoint(member), member.tokens["team"], ca=ca and member.certs / ca).repeating(3600)
+    for call in (lambda: client.put("a", "1"), lambda: next(client.export_records())):
+        with pytest.raises(Unreachable, match=r"https://127.0.0.1:\d+: .*CERTIFICATE_VERIFY_FAILED.*ca.crt.*KVFLEET_CA") as raised:
+            in_thread(call).result(TIMEOUT)
+        assert raised.value.outcome == "not-applied"
+
+
+def test_call_ends_only_when_every_endpoint_is_untrusted(member, connect, issuer_key, tmp_path):
+    openssl("req", "-x509", "-key", issuer_key, "-subj", "/CN=other", "-out", tmp_path / "other.crt")
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "other.crt", issuer_key)
+    untrusted = Proxy(member)
+    untrusted.socket = tls.wrap_socket(untrusted.socket, server_side=True)
+
+    with untrusted:
+        endpoints = [untrusted.endpoint("team").replace("http:", "https:"), tls_endpoint(member)]
+        assert connect(endpoints, member.tokens["team"], ca=member.certs / "data-ca.crt").get("absent") is None
+
+        client = connect(endpoints, member.tokens["team"], ca=member.certs / "ca.crt").repeating(3600)
+        with pytest.raises(Unreachable, match="KVFLEET_CA"):
+            in_thread(lambda: client.get("absent")).result(TIMEOUT)
+
+
+def test_watch_retries_until_the_ca_file_is_right(member, connect, tmp_path):
+    replace(tmp_path / "ca.crt", (member.certs / "ca.crt").read_text())
+    with connect(tls_endpoint(member), member.tokens["team"], ca=tmp_path / "ca.crt").watch("absent") as watch:
+        state = in_thread(lambda: next(watch))
+        time.sleep(0.2)
+        replace(tmp_path / "ca.crt", (member.certs / "data-ca.crt").read_text())
+        assert state.result(TIMEOUT).record is None
 
 
 def test_each_connection_trusts_the_last_valid_content_of_the_ca_file(member, tmp_path):

@@ -198,6 +198,20 @@ def test_a_client_comes_from_a_secret(tmp_path, monkeypatch):
             Client(endpoints, "t")
 
 
+def test_mistaken_environment_is_named(monkeypatch):
+    monkeypatch.setenv("KV_TOKEN", " ")
+    for endpoint, message in (
+        (f"{ENDPOINT} {ENDPOINT}", "acme http.* is not a URL"),
+        (f"{ENDPOINT};{ENDPOINT}", "acme;http.* is not a URL"),
+        (f"{ENDPOINT},{ENDPOINT}2", "tenants/acme'.*tenants/acme2'"),
+    ):
+        monkeypatch.setenv("KV_ENDPOINT", endpoint)
+        with pytest.raises(ValueError, match="KV_TOKEN is empty"):
+            Client.from_env("KV_")
+        with pytest.raises(ValueError, match=message):
+            Client(endpoint.split(","), "t")
+
+
 def test_json_is_not_parsed():
     item = {"key": "a", "revision": 1, "create_revision": 1, "created_at": "", "updated_at": "", "expires_at": None, "kind": "json"}
     text = json.dumps({"items": [item, {**item, "kind": "string", "value": "ü\n"}], "revision": 2})

@@ -14,7 +14,7 @@ from harness.ports import free_ports
 from harness.programs import ROOT, TIMEOUT, background, wait_for
 
 from both_clients import KINDS, OnLoop, Proxy, in_thread
-from kvfleet import AsyncClient, Client, Unreachable, endpoints
+from kvfleet import AsyncClient, Client, Refused, Unreachable, endpoints
 from test_conformance import run_scenario
 
 CONFORMANCE = ROOT / "clients/conformance"
@@ -131,6 +131,15 @@ def test_client_leaves_a_member_that_stays_unavailable(member, other, proxy, mon
     with Client.from_env("KV_") as client:
         assert client.get("a") is None
     assert len(proxy.requests) > 1
+
+
+def test_errors_name_the_endpoint(member, connect, proxy, proxied):
+    with pytest.raises(Refused, match=f"{member.url}/wrong: .*route-not-found"):
+        connect(f"{member.url}/wrong/api/v1/tenants/acme", member.tokens["acme"]).get("a")
+
+    proxy.rule = proxy.hang
+    with pytest.raises(Unreachable, match=f"http://127.0.0.1:{proxy.server_port}: "):
+        proxied.repeating(0.01).get("a")
 
 
 def test_callers_with_short_deadlines_leave_a_silent_member(member, other):

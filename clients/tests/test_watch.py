@@ -193,7 +193,7 @@ def test_unreachable_server_is_reported_after_the_limit(connect, refusing_endpoi
 
 def test_hanging_server_is_reported(proxy, proxied):
     proxy.rule = proxy.hang
-    with pytest.raises(Unreachable, match="no response within"):
+    with pytest.raises(Unreachable, match=f"no response within 0.2 s from {proxy.endpoint('acme')}"):
         seen(proxied.watch("port", give_up_after=0.2))
 
 

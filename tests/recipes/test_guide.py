@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from harness.member import clear
 from harness.programs import ROOT, TIMEOUT, repeatedly, wait_for
-from kvfleet import Operation
+from kvfleet import Client, Operation, Rule
 from recipes.programs import Program, build_go, code, running
 from recipes.service import Service, three_members
 
@@ -196,6 +196,18 @@ def test_leader_hands_over_at_sigterm_and_is_elected_again_after_a_loss(manual, 
         wait_for("a report", lambda: (report := client.get("report")) and report.revision > deleted.revision)
     terminate(second)
     assert client.get("locks/report") is None
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_leader_keeps_leading_after_a_rejected_write(service, client, tmp_path, language):
+    with Client(service.endpoint(), service.group.token("acme", "admin")) as admin:
+        token = admin.create_token("only-locks", rules=[Rule.read_write("locks/")]).token
+
+    with running(as_printed(ROOT, "Lock and leader election", language, tmp_path), service.env() | {"KVFLEET_TOKEN": token}) as program:
+        first = program.read()
+        assert program.read() == first
+        terminate(program)
+    assert client.get("report") is None
 
 
 @pytest.mark.parametrize("language", LANGUAGES)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -47,6 +48,27 @@ func TestInvalidArgumentsSendNothing(t *testing.T) {
 		}
 	}
 	expect(t, len(service.requests), 0)
+}
+
+func expectMessage(t *testing.T, err error, pattern string) {
+	t.Helper()
+	if !regexp.MustCompile(pattern).MatchString(fmt.Sprint(err)) {
+		t.Fatalf("got the error %v, want a match of %s", err, pattern)
+	}
+}
+
+func TestErrorsNameTheEndpoint(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	service := newProxy(t)
+
+	_, err := kvfleet.FromEndpoints([]string{endpoint(service.URL, "acme"), endpoint(service.URL, "team")})
+	expectMessage(t, err, "tenants/acme.*tenants/team")
+	expectMessage(t, errorOf(connectTo(t, service.URL+"/wrong", "acme").Get(ctx, "a")), service.URL+"/wrong.*route-not-found")
+
+	service.inject(func(_ http.ResponseWriter, r *http.Request, _ http.Handler) { <-r.Context().Done() })
+	client := connectTo(t, service.URL, "acme", kvfleet.WithRetries(123*time.Millisecond))
+	expectMessage(t, errorOf(client.Get(ctx, "a")), service.URL+`/api/v1 was silent for 1(\.1)?s`)
 }
 
 func TestWritesKeepKindsAndBytes(t *testing.T) {

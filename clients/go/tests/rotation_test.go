@@ -3,10 +3,12 @@ package tests
 import (
 	"encoding/json"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	kvfleet "kvfleet.invalid/kvfleet.git/clients/go"
 )
@@ -91,6 +93,27 @@ func TestWatchFollowsTokenRotations(t *testing.T) {
 	expectError(t, errorOf(next()), kvfleet.Code("token-invalid"))
 }
 
+func untrustedEndpoint(t *testing.T) string {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	t.Cleanup(server.Close)
+	return endpoint(server.URL, "acme")
+}
+
+func TestUntrustedCertificatesEndACallButNoWatch(t *testing.T) {
+	ctx := testContext(t)
+	opts := []kvfleet.ClientOption{kvfleet.WithToken("t"), kvfleet.WithRetries(time.Hour), kvfleet.WithUnreachableTimeout(time.Millisecond)}
+	var endpoints []string
+	for range 3 {
+		endpoints = append(endpoints, untrustedEndpoint(t))
+		client := must(kvfleet.FromEndpoints(endpoints, opts...))
+		defer client.Close()
+
+		expectMessage(t, errorOf(client.Put(ctx, "a", kvfleet.Text("x"))), `https://127.0.0.1:\d+.*x509.*ca.crt.*KVFLEET_CA\)$`)
+		check(ctx.Err())
+		expectMessage(t, errorOf(pull(t, client.Watch(ctx, "a"))()), "KVFLEET_CA.*gave up after")
+	}
+}
+
 func TestClientFollowsTheCAAndTheTLSEndpoint(t *testing.T) {
 	ctx := testContext(t)
 	tlsEndpoint := strings.Replace(endpoint(setup.Members[0], "acme"), "http:", "https:", 1)
@@ -126,8 +149,9 @@ func TestClientFollowsTheCAAndTheTLSEndpoint(t *testing.T) {
 
 	// The environment prefers TLS too. The token does not work at the other tenant's endpoint.
 	t.Setenv("KVFLEET_ENDPOINT", endpoint(setup.Members[0], "team"))
-	// The first endpoint of the list does not speak TLS.
-	t.Setenv("KVFLEET_TLS_ENDPOINT", endpoint("https"+newProxy(t).URL[4:], "acme")+", "+tlsEndpoint)
+	// The first endpoint of the list does not speak TLS, and the next three have another CA.
+	unusable := []string{endpoint("https"+newProxy(t).URL[4:], "acme"), untrustedEndpoint(t), untrustedEndpoint(t), untrustedEndpoint(t)}
+	t.Setenv("KVFLEET_TLS_ENDPOINT", strings.Join(append(unusable, tlsEndpoint), ", "))
 	t.Setenv("KVFLEET_TOKEN", "")
 	t.Setenv("KVFLEET_TOKEN_FILE", filepath.Join(secret, "token"))
 	for _, ca := range []string{filepath.Join(setup.Certs, "data-ca.crt"), read(setup.Certs, "data-ca.crt")} {

@@ -94,13 +94,15 @@ class BaseClient[Http: (httpx.Client, httpx.AsyncClient)](ABC):
         """A client from ``KVFLEET_ENDPOINT``, ``KVFLEET_TOKEN`` and, if it is set, ``KVFLEET_CA``. Raises KeyError without them.
 
         It prefers ``KVFLEET_TLS_ENDPOINT`` to ``KVFLEET_ENDPOINT``. ``KVFLEET_TOKEN_FILE`` applies if there is no ``KVFLEET_TOKEN``. The
-        CA is a file or PEM text. Commas separate several endpoints.
+        CA is a file or PEM text. Commas separate several endpoints. An empty token raises ValueError.
         """
         names = ("TLS_ENDPOINT", "TOKEN", "TOKEN_FILE", "CA")
         tls_endpoint, token, token_file, ca = (os.environ.get(prefix + name, "").strip() or None for name in names)
         endpoint = (tls_endpoint or os.environ[f"{prefix}ENDPOINT"]).split(",")
         if token_file and not token:
             return cls(endpoint, token_file=token_file, ca=ca)
+        if not os.environ[f"{prefix}TOKEN"].strip():
+            raise ValueError(f"{prefix}TOKEN is empty: set it to the token in the Tenant's Secret, or set {prefix}TOKEN_FILE")
         return cls(endpoint, os.environ[f"{prefix}TOKEN"], ca=ca)
 
     def repeating(self, within: float) -> Self:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import re
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -37,7 +38,7 @@ class Endpoints:
         parts = [_split(url) for url in urls]
         # With mixed schemes, a failed certificate check would send the token in clear text.
         if len({(urlsplit(server).scheme, tenant) for server, tenant in parts}) != 1:
-            raise ValueError("`endpoint` takes one URL, or a list of URLs of the same tenant and scheme")
+            raise ValueError(f"`endpoint` takes one URL, or a list of URLs of the same tenant and scheme, but is {list(urls)}")
 
         self.tenant = parts[0][1]
         self.servers = [server for server, _ in parts]
@@ -86,6 +87,22 @@ class SecretEndpoints(Endpoints):
         return self._route
 
 
+class UntrustedServers:
+    """The servers that have failed certificate verification in the latest consecutive attempts of one call."""
+
+    def __init__(self, endpoints: Endpoints) -> None:
+        self._endpoints = endpoints
+        self._failed: set[str | None] = set()
+
+    def record(self, error: Error) -> bool:
+        """Returns whether all servers have now failed. Each attempt has read the CA file again, so a retry would not help."""
+        if isinstance(error, Unreachable) and error.is_untrusted:
+            self._failed.add(error.server)
+        else:
+            self._failed.clear()
+        return self._failed.issuperset(self._endpoints.servers)
+
+
 def read_endpoint(directory: Path) -> str:
     """Prefers TLS. Only the absence of its file selects plain HTTP, never a failure to read it."""
     try:
@@ -103,6 +120,6 @@ def _split(url: str) -> tuple[str, str]:
     server, _, tenant = url.partition(TENANTS)
     address = urlsplit(server)
     is_server = address.scheme in ("http", "https") and address.hostname and address.port != 0
-    if not is_server or not tenant or "?" in tenant or "," in tenant:
+    if not is_server or not tenant or re.search(r"[/?,;\s]", tenant):
         raise ValueError(f"endpoint `{url}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")
     return server, tenant

@@ -12,6 +12,7 @@ UNKNOWN = "unknown"
 
 _DOUBT = "; a write may have taken effect: read before you repeat it"
 _PROXY_LIMIT = "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once"
+_CA_REMEDY = "; check the endpoint's host name, and use the Secret's `ca.crt` as the CA (`ca=` or KVFLEET_CA)"
 
 # A member sends these only after it has looked up the idempotency key. Any other refusal may precede the lookup.
 _VERDICTS = {
@@ -43,6 +44,8 @@ class Error(Exception):
     outcome: str = UNKNOWN
     #: Seconds to wait before the call is repeated, where the server says so.
     retry_after: float | None = None
+    #: The server that the message names, if any.
+    server: str | None = None
     #: Whether the message warns of an unknown outcome.
     _warns = False
 
@@ -56,6 +59,12 @@ class Error(Exception):
     def __reduce__(self) -> tuple[Any, ...]:
         # The default calls the constructor with the message, but the subclasses take other arguments.
         return Exception.__new__, (type(self), *self.args), vars(self)
+
+    def name_server(self, server: str) -> None:
+        """Starts the message with the server's URL."""
+        self.server = server
+        self.detail = f"{server}: {self.detail}"
+        self.args = (f"{server}: {self.args[0]}",)
 
     def ends_a_read_for_now(self) -> bool:
         """Whether a read that failed in this way may find an answer soon."""
@@ -127,7 +136,9 @@ class Unreachable(Error):
 
     def __init__(self, cause: Exception | str, *, was_sent: bool = True) -> None:
         said = str(cause) or type(cause).__name__
-        super().__init__(f"the request to the server failed: {said}")
+        #: Whether certificate verification failed. Each HTTP library has its own exception, but all of them quote OpenSSL's reason.
+        self.is_untrusted = "CERTIFICATE_VERIFY_FAILED" in said
+        super().__init__(f"the request to the server failed: {said}{_CA_REMEDY if self.is_untrusted else ''}")
         self.retryable = True
         self.outcome = UNKNOWN if was_sent else NOT_APPLIED
 

@@ -58,7 +58,7 @@ class Retrier:
         except TimeoutError:
             if deadline < end:
                 raise
-            raise self.failure or Unreachable(f"no response within {self._limit:g} s") from None
+            raise self.failure or Unreachable(f"no response within {self._limit:g} s from {self._connection.endpoint}") from None
 
     async def back_off(self, error: Error, deadline: float) -> None:
         """Waits until the next attempt is due. Raises `error` if there is to be none."""

@@ -114,6 +114,9 @@ class Runtime(ABC):
             route.failing_since = math.inf
             return response
         except Error as error:
+            # The endpoint may be down, have the wrong port, or belong to another server.
+            if error.code in (None, "route-not-found"):
+                error.name_server(route.server)
             # An aborted stream says nothing about its server.
             if not self._is_stopped():
                 self.endpoints.report_failure(route, error)

@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Iterator
 from . import envelopes
 from .blocking_runtime import run
 from .connection import Connection
+from .endpoints import UntrustedServers
 from .errors import Error, Refused, Unexpected, Unreachable, reading
 from .forks import PerProcess
 from .headers import stated_revision
@@ -56,6 +57,7 @@ class ExportReader:
         """Returns the next record, or None after the last one. After any exception, another call requests the rest again."""
         end = math.inf
         backoff = Backoff()
+        untrusted = UntrustedServers(self._connection.runtime.endpoints)
         may_reconnect = True
         while not self._is_over:
             try:
@@ -71,7 +73,7 @@ class ExportReader:
                     continue
                 end = min(end, time.monotonic() + self._connection.within)
                 pause = backoff.next_pause(error)
-                if not error.ends_a_read_for_now() or time.monotonic() + pause >= end:
+                if not error.ends_a_read_for_now() or untrusted.record(error) or time.monotonic() + pause >= end:
                     raise
             await self._connection.runtime.sleep(pause)
         return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from .credentials import TokenSource
-from .endpoints import TENANTS
+from .endpoints import TENANTS, UntrustedServers
 from .errors import NOT_APPLIED, Error, Refused
 from .pools import Request, Response
 from .runtime import Runtime
@@ -39,6 +39,7 @@ async def send(runtime: Runtime, request: Request, *, is_read: bool, within: flo
     """
     end = time.monotonic() + within
     backoff = Backoff()
+    untrusted = UntrustedServers(runtime.endpoints)
     tells_time = True
     is_once = "idempotency-key" in request.headers
     #: Why it is not known whether the server has done it.
@@ -60,7 +61,7 @@ async def send(runtime: Runtime, request: Request, *, is_read: bool, within: flo
                 continue
             pause = backoff.next_pause(error)
             is_safe = error.ends_a_read_for_now() if is_read else error.retryable and (is_once or error.outcome == NOT_APPLIED)
-            if not is_safe or time.monotonic() + pause >= end:
+            if not is_safe or untrusted.record(error) or time.monotonic() + pause >= end:
                 if doubt is not None and not (error.is_verdict() and await _revoke(runtime, request, auth)):
                     # That this attempt had no effect says nothing of an earlier one.
                     raise doubt from error

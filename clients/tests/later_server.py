@@ -14,7 +14,7 @@ import sys
 #: Fields that hold a tenant's own data.
 DATA = {"value", "meta"}
 ADDED = '"added_later":{"list":[1,null]}'
-TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]:,]')
+TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|[{}\[\]:,]')
 HOP_BY_HOP = {"connection", "content-length", "transfer-encoding", "accept-encoding"}
 
 

@@ -146,10 +146,10 @@ def test_retry_obeys_retry_after(command):
     assert second - first >= 1
 
 
-@pytest.mark.parametrize(("status", "reason", "code"), [(409, "out-of-bounds", 4), (400, "invalid-ttl", 7), (401, "token-expired", 7)])
-def test_only_a_refusal_by_the_stored_records_settles_an_unknown_outcome(command, status, reason, code):
+@pytest.mark.parametrize(("status", "reason"), [(409, "out-of-bounds"), (400, "invalid-ttl"), (401, "token-expired")])
+def test_refused_retry_of_a_lost_update_has_an_unknown_outcome(command, status, reason):
     with scripted_member(None, refusal(status, reason)) as member:
-        command.with_env(KVFLEET_ENDPOINT=member.url, KVFLEET_TOKEN="token")("incr", "a", code=code)
+        command.with_env(KVFLEET_ENDPOINT=member.url, KVFLEET_TOKEN="token")("incr", "a", code=7)
     assert len(member.seen) == 2
 
 

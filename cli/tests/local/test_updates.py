@@ -114,15 +114,6 @@ def test_lost_response_is_retried_and_applied_once(kv, group, kind, before, argu
     assert kv("get", "once").json() == after
 
 
-def test_refused_retry_after_a_lost_response_has_an_unknown_outcome(kv, group):
-    kv("put", "name", "text")
-    kv("incr", "name", code=4)
-    with Relay(group.members[0], 0) as relay, kv.background("incr", "name", "--endpoint", relay.endpoint) as process:
-        relay.wait_until_stalled()
-        relay.cut()
-        assert process.wait(TIMEOUT) == 7
-
-
 def test_unknown_outcome_survives_failed_retries_and_names_its_key(kv, group):
     relay = Relay(group.members[0], 0)
     with kv.background("incr", "sold", "--endpoint", relay.endpoint, "--request-timeout=2s") as process:

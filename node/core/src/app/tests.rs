@@ -94,7 +94,9 @@ impl TestMember {
             peer: "m0:7400".into(),
             voter: true,
         };
+        group.expect_no_settings();
         group.initialize(vec![address]).await.unwrap();
+        group.level_settled().await;
         eventually("the member is ready", || group.is_ready()).await;
         let signer = Signer::new("k");
         let keys = directory.path().join("jwks.json");
@@ -141,13 +143,6 @@ impl TestMember {
 
     /// Creates or updates a tenant. `generation` is also its credential generation.
     pub(crate) async fn tenant(&self, name: &str, generation: u64, limits: TenantLimits) -> TenantStatus {
-        // A member is ready at the floor, and reaches a higher level later.
-        let needed = limits.level();
-        eventually("the shard has the level of the limits", || {
-            self.app.latest_view().level().0 >= needed
-        })
-        .await;
-
         let config = TenantConfig {
             owner: format!("tests/{name}"),
             generation,

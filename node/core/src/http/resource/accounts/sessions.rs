@@ -15,10 +15,7 @@ use super::{
 use crate::{
     app::{AccountVerb, SELF_ALIAS, TenantRef},
     auth::{SignedPair, unix_seconds},
-    http::{
-        request::context::RequestContext,
-        response::body,
-    },
+    http::{request::context::RequestContext, response::body},
     ingress::caller::{self, Location},
     protocol::problem::Failure,
 };

@@ -338,6 +338,13 @@ pub struct KvClusterSpec {
 }
 
 impl KvCluster {
+    /// Returns `maintenance.purge` until status has its result.
+    pub fn pending_purge(&self) -> Option<&Purge> {
+        let result = self.status.as_ref().and_then(|status| status.purge.as_ref());
+        let request = self.spec.maintenance.purge.as_ref();
+        request.filter(|request| result.is_none_or(|result| result.request != **request))
+    }
+
     /// Returns the name of the KvRestore that must complete before a Tenant is placed or a backup starts. A cluster that the operator has
     /// not seen yet counts as new.
     pub fn awaited_restore(&self) -> Option<&str> {

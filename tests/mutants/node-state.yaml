@@ -162,7 +162,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests:
 ---
 name: a-rejected-operation-keeps-its-changes
 proves: the changes of an operation are rolled back when it is rejected
-file: node/state/src/state/entries/write.rs
+file: node/state/src/state/entries/savepoint.rs
 find: "        Err(_) => batch.roll_back(savepoint),"
 replace: "        Err(_) => batch.release(savepoint),"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::multi_op", "state::tests::model"]

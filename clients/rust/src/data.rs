@@ -21,6 +21,7 @@ mod export_lines;
 mod headers;
 mod lists;
 mod lock;
+mod lock_queues;
 mod mirror;
 mod operation;
 mod options;

@@ -4,7 +4,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::KvCluster;
 use crate::quantity::Quantity;
 
 /// The data of a tenant that no Tenant uses: its Tenant was deleted, or has not been applied since a restore.
@@ -69,13 +68,4 @@ pub struct PurgeStatus {
     /// The reason why the data was kept. Absent if the data is gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
-}
-
-impl KvCluster {
-    /// Returns `maintenance.purge` until status has its result.
-    pub fn pending_purge(&self) -> Option<&Purge> {
-        let result = self.status.as_ref().and_then(|status| status.purge.as_ref());
-        let request = self.spec.maintenance.purge.as_ref();
-        request.filter(|request| result.is_none_or(|result| result.request != **request))
-    }
 }

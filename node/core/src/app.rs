@@ -47,7 +47,8 @@ pub use failure::{
     batch_too_large, history_left_behind, is_access_changed, is_moving, key_exists, key_not_found, moving, needs_kind,
     new_value_of_other_kind, precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected, value_too_large,
 };
-pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart, StreamStep, WholeStates};
+pub use feed::whole::{StreamStep, WholeStates};
+pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
 pub use moves::HOLD_INTERVAL;
 pub use moves::{Presence, TenantRef};

@@ -8,7 +8,7 @@ use reqwest::{Method, RequestBuilder, Response, redirect::Policy};
 
 use super::{
     error::Error,
-    lock::LockQueues,
+    lock_queues::LockQueues,
     origin::SecretOrigin,
     route::{ATTEMPT_TIMEOUT, NewPool, Pool, Route, parse_endpoints},
     session::Session,

@@ -3,7 +3,6 @@
 
 mod acquire;
 mod guard;
-mod queues;
 mod record;
 
 use std::{env, fs, time::Duration};
@@ -12,7 +11,6 @@ use kvfleet_api::Code;
 use tokio::time::sleep;
 
 pub use self::guard::{LockGuard, LockLoss};
-pub(super) use self::queues::LockQueues;
 use self::{
     acquire::{Acquisition, Attempt},
     record::{LockRecord, is_retryable},

@@ -3,10 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use kvfleet_sync::locked::Locked;
-use reqwest::Url;
 use tokio::time::Instant;
-
-use super::route::parse_endpoints;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -24,8 +21,8 @@ impl SecretOrigin {
         }
     }
 
-    /// Returns the endpoints if a read is due and they are valid.
-    pub(super) async fn poll(&self) -> Option<Vec<Url>> {
+    /// Returns the list of endpoints if a read is due and succeeds.
+    pub(super) async fn poll(&self) -> Option<String> {
         if self.read_at.lock().is_some_and(|time| time.elapsed() < POLL_INTERVAL) {
             return None;
         }
@@ -36,6 +33,6 @@ impl SecretOrigin {
             result => result,
         };
         *self.read_at.lock() = Some(Instant::now());
-        parse_endpoints(&kvfleet_units::encoding::decode(&bytes.ok()?).ok()?).ok()
+        kvfleet_units::encoding::decode(&bytes.ok()?).ok()
     }
 }

@@ -93,7 +93,8 @@ impl Route {
     /// Directs the request to the endpoint in use, and returns the pool to send it with. Its path, and so its tenant, stays.
     pub(super) async fn direct(self: &Arc<Self>, request: &mut Request, pool: Pool) -> (Link, reqwest::Client) {
         if let Some(origin) = &self.origin
-            && let Some(endpoints) = Box::pin(origin.poll()).await
+            && let Some(list) = Box::pin(origin.poll()).await
+            && let Ok(endpoints) = parse_endpoints(&list)
         {
             self.state.lock().endpoints = endpoints;
         }

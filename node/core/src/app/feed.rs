@@ -8,20 +8,17 @@
 
 mod pacing;
 mod page;
-mod whole;
+pub(super) mod whole;
 
 use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
+pub use self::page::{EventFormat, FeedEvent, FeedPage};
 use self::{
     pacing::{Pacer, Progress},
     page::{INLINE_WORK, PageBuilder},
-};
-pub use self::{
-    page::{EventFormat, FeedEvent, FeedPage},
-    whole::{StreamStep, WholeStates},
 };
 use super::{
     action::{Action, Keys, Verb},

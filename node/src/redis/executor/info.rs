@@ -6,14 +6,14 @@ use std::{sync::atomic::Ordering::Relaxed, time::Instant};
 
 use bytes::Bytes;
 use kvfleet_node_core::{
-    app::{self, Action, Keys, SELF_ALIAS, Verb},
+    app::{self, Action, App, Keys, Principal, SELF_ALIAS, Verb},
     protocol::problem::Failure,
 };
 use kvfleet_node_state::state::{Tenant, TenantId, View};
 use kvfleet_redis::{pubsub::TopicKind, reply::Reply};
 
 use self::key_counts::KeyCounts;
-use super::{keyspace::Context, overlay::Overlay, shared::TenantShared};
+use super::{overlay::Overlay, shared::TenantShared};
 use crate::redis::tracking::table::TrackingCounts;
 
 /// Without this field, Redisson assumes the integer sizes of Windows in scripts, and its listeners miss all events.
@@ -53,23 +53,26 @@ impl ServerInfo {
         }
     }
 
-    pub(crate) fn reply(&mut self, context: &Context, wanted: &[Bytes]) -> Result<Reply, Failure> {
-        let overlay = &*context.overlay;
+    pub(crate) fn reply(
+        &mut self,
+        app: &App,
+        overlay: &Overlay,
+        shared: &TenantShared,
+        principal: &Principal,
+        port: u16,
+        wanted: &[Bytes],
+    ) -> Result<Reply, Failure> {
         let is_named = |name: &str| wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(name.as_bytes()));
         let wants_default = wanted.is_empty() || is_named("default");
         let wants_all = is_named("all") || is_named("everything");
-        let reads_all_keys = app::admit_blocking(
-            &overlay.view,
-            context.principal,
-            &Action::new(SELF_ALIAS, Verb::Get, Keys::Prefix(""), 0),
-        )
-        .is_ok();
+        let reads_all_keys =
+            app::admit_blocking(&overlay.view, principal, &Action::new(SELF_ALIAS, Verb::Get, Keys::Prefix(""), 0)).is_ok();
         let mut sections = Vec::new();
         for title in SECTIONS {
             if wants_all || is_named(title) || (wants_default && title != "Commandstats") {
-                let mut fields = self.general_fields(title, context)?;
+                let mut fields = self.general_fields(title, app, overlay, port)?;
                 if reads_all_keys {
-                    fields = format!("{fields} {}", self.activity_fields(title, overlay, &context.state.shared)?);
+                    fields = format!("{fields} {}", self.activity_fields(title, overlay, shared)?);
                 }
                 let lines: String = fields.split_whitespace().flat_map(|field| [field, "\r\n"]).collect();
                 sections.push(format!("# {title}\r\n{lines}"));
@@ -79,17 +82,15 @@ impl ServerInfo {
     }
 
     /// Returns the fields that need no scope, like the tenant's usage in REST. They are separated by spaces.
-    fn general_fields(&self, section: &str, context: &Context) -> Result<String, Failure> {
-        let overlay = &*context.overlay;
+    fn general_fields(&self, section: &str, app: &App, overlay: &Overlay, port: u16) -> Result<String, Failure> {
         let tenant = &overlay.tenant;
         let limits = &tenant.config.limits;
         let uptime = self.started.elapsed().as_secs();
         let used = || overlay.view.used(tenant.id, overlay.now_ms);
         Ok(match section {
             "Server" => format!(
-                "redis_version:7.0.0 redis_mode:standalone os:{OS} arch_bits:64 tcp_port:{} server_time_usec:{} \
+                "redis_version:7.0.0 redis_mode:standalone os:{OS} arch_bits:64 tcp_port:{port} server_time_usec:{} \
                  uptime_in_seconds:{uptime} uptime_in_days:{} kvfleet_version:{} kvfleet_tenant:{}",
-                context.client.connection.addresses.map_or(0, |addresses| addresses.local.port()),
                 overlay.clock_us(),
                 uptime / 86_400,
                 env!("CARGO_PKG_VERSION"),
@@ -106,7 +107,7 @@ impl ServerInfo {
             "Stats" => format!("kvfleet_keys:{} kvfleet_max_keys:{}", used()?.keys, limits.quota_keys),
             "Replication" => format!(
                 "role:master connected_slaves:{} master_replid:{}",
-                context.state.app.leader().followers_with(0),
+                app.leader().followers_with(0),
                 // As in Redis, it changes when the data is replaced.
                 crate::lua::sha1_hex(format!("{} {}", tenant.config.uid, tenant.id.0).as_bytes())
             ),

@@ -138,7 +138,11 @@ impl Context<'_> {
         match server {
             Server::Select => select(&mut self.database, arguments),
             Server::Unwatch => Ok(Reply::OK),
-            Server::Info => Ok(self.state.info.lock().reply(self, arguments)?),
+            Server::Info => {
+                let port = self.client.connection.addresses.map_or(0, |addresses| addresses.local.port());
+                let mut info = self.state.info.lock();
+                Ok(info.reply(&self.state.app, self.overlay, &self.state.shared, self.principal, port, arguments)?)
+            }
             Server::Command => command::describe(self, arguments),
             Server::Config => self.config(call),
             Server::Acl if call.subcommand().0 == "WHOAMI" => Ok(Reply::bulk(self.client.connection.state.lock().user.clone())),

@@ -6,5 +6,6 @@ pub(super) mod exemption;
 pub(super) mod refusal;
 pub(super) mod request_id;
 pub(super) mod response;
+pub(super) mod savepoint;
 pub(super) mod shard;
 pub(super) mod write;

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::{
     refusal::{ApplyError, Refusal},
     response::Response,
-    write::with_savepoint,
+    savepoint::with_savepoint,
 };
 use crate::{
     state::{

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::*;
-use crate::state::entries::write::with_savepoint;
+use crate::state::entries::savepoint::with_savepoint;
 
 fn multi_op(operations: Vec<Command>, all_or_nothing: bool) -> Command {
     let operations = operations.into_iter().filter_map(|command| command.single_operation().cloned());

@@ -5,7 +5,6 @@ use bytes::Bytes;
 use super::name::TransferName;
 use crate::state::accounts::rows::AccountSummary;
 use crate::state::codec::numbered::message;
-use crate::state::entries::request_id::CachedResponse;
 use crate::state::tenants::Tenant;
 
 /// A page of such rows.
@@ -21,14 +20,6 @@ pub struct CarriedRows {
 }
 
 message!(CarriedRows { 1 = name, 2 = requests, 3 = starts_accounts, 4 = accounts, 5 = seal });
-
-impl CarriedRows {
-    /// Whether an idempotency record is a slot, which a shard of a lower feature level would not find.
-    pub(crate) fn has_slots(&self) -> bool {
-        let is_slot = |request: &CarriedRequest| CachedResponse::decode(&request.payload).is_ok_and(|cached| cached.is_slot());
-        self.requests.iter().any(is_slot)
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CarriedRequest {

@@ -68,6 +68,12 @@ impl RowsCursor {
 }
 
 impl CarriedRows {
+    /// Whether an idempotency record is a slot, which a shard of a lower feature level would not find.
+    pub(crate) fn has_slots(&self) -> bool {
+        let is_slot = |request: &CarriedRequest| CachedResponse::decode(&request.payload).is_ok_and(|cached| cached.is_slot());
+        self.requests.iter().any(is_slot)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.requests.is_empty() && !self.starts_accounts && self.accounts.is_empty() && self.seal.is_none()
     }

@@ -8,10 +8,10 @@ use std::{
 use kvfleet_sync::locked::Locked;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use crate::data::outage::Outage;
+use super::outage::Outage;
 
 #[derive(Debug, Default)]
-pub(in crate::data) struct LockQueues(Locked<HashMap<String, Weak<Mutex<Outage>>>>);
+pub(super) struct LockQueues(Locked<HashMap<String, Weak<Mutex<Outage>>>>);
 
 impl LockQueues {
     /// Waits until the caller is the first in the key's queue. Dropping the result leaves the queue.

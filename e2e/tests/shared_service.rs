@@ -20,6 +20,7 @@ const TENANTS: usize = 50;
 fn copy_examples(folder: &Path, bucket: &Bucket) -> Result<()> {
     let endpoint = format!("region: {}\n      endpoint: {}", bucket::REGION, bucket.endpoint());
     let cluster = [
+        ("size: 200Gi", "size: 4Gi"),
         ("    storageClassName: fast\n", ""),
         ("cpu: \"1\"", "cpu: 100m"),
         ("podMonitor: true", "podMonitor: false"),

@@ -99,7 +99,7 @@ fn find(cluster: &KvCluster, name: &str) -> Result<Vec<RetainedData>> {
     }
 
     let remedy = match retained.unlisted {
-        0 if retained.tenants.is_empty() => "a tenant is listed a few seconds after its Tenant is deleted".to_owned(),
+        0 if retained.tenants.is_empty() => "data is retained only from a few seconds after its Tenant is deleted".to_owned(),
         0 => output::alternatives(name, retained.tenants.into_iter().map(|data| data.name)),
         unlisted => format!(
             "it omits the {unlisted} smallest. To destroy one of those, create its Tenant again with `deletionPolicy: Delete`, and delete \

@@ -136,11 +136,11 @@ pub fn refusal(refusal: Refusal) -> Failure {
         Refusal::TenantMoving => moving(),
         Refusal::TenantSuspended => Failure::new(
             Code::TenantSuspended,
-            "the tenant is suspended; to resume it, change spec.access of its Tenant, or its entry in --tenants",
+            "the tenant is suspended by its Tenant or by its cluster: see the Tenant's status, or its entry in --tenants",
         ),
         Refusal::TenantReadOnly => Failure::new(
             Code::TenantReadOnly,
-            "the tenant is read-only; set spec.access of the Tenant to ReadWrite, or end maintenance.readOnly of its cluster",
+            "the tenant is read-only by spec.access of its Tenant, or by an override or maintenance.readOnly of its cluster",
         ),
         Refusal::KeyTooLong { limit } => {
             let bytes = kvfleet_api::tenant::bounds::key_bytes(limit);

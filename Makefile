@@ -112,7 +112,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, wo
 	dev/benchmark-charts --check
 	python3 dev/imports_test.py --quiet
 	dev/imports $$(dev/crates | sed 's/.*/--most &=0,0,0/')
-	! gofmt -l dev/cluster/tools/coredns clients/go tests/access tests/recipes | grep .
+	! gofmt -l dev/cluster/tools/coredns clients/go tests/access tests/bench tests/recipes | grep .
 	CGO_ENABLED=0 go vet -C clients/go -trimpath ./...
 	$(GO_RUN) github.com/yuin/gopher-lua/cmd/glua@v1.1.1 examples/argocd/health_test.lua
 	dev/release/chart-defaults --check

@@ -141,14 +141,17 @@ test-all: ## run the checks of CI with SIZE=full, and the other suites that CONT
 	make -j1 --keep-going SIZE=full OPTIMIZE=yes CLUSTER=$$CLUSTER test-packaging e2e || status=1; \
 	exit $$status
 
+BREADTH = KVNODE_BIN=$(BUILT)/release/kvnode KUBECTL_KV_BIN=$(BUILT)/release/kubectl-kv BENCH_CLIENT_BIN=$(BUILT)/release/bench-client \
+	dev/pytest --python -m bench.breadth
 # Each program is built alone, so that it has the features of its image. Only the benchmarks that need etcd, Redis or Kvrocks fetch them.
 bench: BENCH_ARGS = $(or $(ARGS),all)
 bench: if_bench = $(if $(filter $(1),$(subst =, ,$(BENCH_ARGS))),$(2))
-bench: ## compare kvfleet with etcd and Redis (ARGS=…: another benchmark of kvbench; ARGS=--help lists them)
+bench: ## compare kvfleet with etcd and Redis (ARGS=breadth: the cost of every operation; ARGS=--help lists the others)
 	$(RELEASE) -p kvfleet-node --bin kvnode
-	$(RELEASE) -p kvfleet-bench --bin kvbench
+	$(RELEASE) -p kvfleet-bench --bin $(or $(call if_bench,breadth,bench-client),kvbench)
+	$(call if_bench,breadth,$(RELEASE) -p kvfleet-cli --bin kubectl-kv)
 	$(call if_bench,backup moves,$(RELEASE) -p kvfleet-backup --bin kvbackup)
 	$(call if_bench,all compare zones etcd,dev/cluster/build etcd)
 	$(call if_bench,all compare zones redis,dev/tool redis-server > /dev/null)
 	$(if $(filter redis,$(firstword $(BENCH_ARGS))),dev/tool redis-benchmark kvrocks > /dev/null)
-	$(BUILT)/release/kvbench $(BENCH_ARGS)
+	$(or $(call if_bench,breadth,$(BREADTH)),$(BUILT)/release/kvbench) $(filter-out breadth,$(BENCH_ARGS))

@@ -83,6 +83,9 @@ pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, api: 
             Api::Redis => launcher.start_with_redis(3, "")?.0,
         };
         workload::fill(&mut cluster, workload.keys)?;
+        if workload.operation == Operation::Pops {
+            workload::prepare(&mut cluster, workload.operation, workload.keys)?;
+        }
         cluster.wait_idle()?;
         clusters.push(cluster);
     }

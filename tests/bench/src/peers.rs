@@ -85,6 +85,7 @@ impl PeerOptions {
             keys: self.keys,
             warm_up: duration / 5,
             duration,
+            has_sequences: false,
         }
     }
 }

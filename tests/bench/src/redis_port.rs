@@ -75,7 +75,7 @@ fn compare_replicated<'a>(launcher: &Launcher, options: &RedisOptions, pairs: im
     let cases = pairs.clone().flat_map(|pair| [pair.case, pair.baseline]);
     let mut samples: BTreeMap<_, _> = cases.map(|case| (case, Vec::new())).collect();
     let mut order: Vec<_> = samples.keys().copied().collect();
-    let mut loads = Loads::start(launcher, &order, options.keys, options.seconds)?;
+    let mut loads = Loads::start(launcher, options.keys, options.seconds)?;
     for round in 1..=options.rounds {
         for case in &order {
             let sample = loads.measure(*case).with_context(|| case.title())?;

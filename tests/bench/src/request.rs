@@ -8,10 +8,10 @@ mod redis;
 mod template;
 
 pub use keys::{KeyPattern, parse_records};
-pub use kvfleet::{PUSH_BATCH, TenantAuth};
+pub use kvfleet::TenantAuth;
 pub use operation::{BATCH_SIZE, KEY_BYTES, LARGE_BATCH_SIZE, Operation, VALUE_BYTES};
 pub use redis::command as redis_command;
-pub use template::{KEY_PLACEHOLDER, Protocol, Template, VALUE_PLACEHOLDER};
+pub use template::{Protocol, Template};
 
 #[cfg(test)]
 mod tests {
@@ -52,35 +52,10 @@ mod tests {
         assert_eq!(keys.len(), BATCH_SIZE);
     }
 
-    /// Alternating pushes and pops keep the list at its nominal length.
-    #[test]
-    fn list_requests_alternate_push_and_pop() {
-        let mut template = Template::kvfleet(Operation::ListsOf1000, &ACME, 100);
-        let mut body = || {
-            let text = String::from_utf8(template.fill(3, &mut Rng::new()).to_vec()).unwrap();
-            assert!(text.starts_with("POST /api/v1/tenants/acme/lists/m0000003 HTTP/1.1\r\n"), "{text}");
-            let (head, body) = text.split_once("\r\n\r\n").unwrap();
-            assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{head}");
-            serde_json::from_str::<serde_json::Value>(body).unwrap()
-        };
-        let first = body();
-        let second = body();
-        let third = body();
-        assert_eq!((&first["op"], first["values"].as_array().map(Vec::len)), (&"push".into(), Some(1)));
-        assert_eq!((&second["op"], &second["end"]), (&"pop".into(), &"head".into()));
-        assert_eq!(third, first);
-    }
-
     #[test]
     fn each_operation_uses_its_method_and_path() {
         for (operation, line, ends) in [
-            (Operation::Updates, "PATCH /api/v1/tenants/acme/keys/k0000007 ", None),
-            (
-                Operation::Counts,
-                "POST /api/v1/tenants/acme/counters/c0000007 ",
-                Some("{\"add\":1}"),
-            ),
-            (Operation::Deletes, "DELETE /api/v1/tenants/acme/keys/k0000007 ", Some("\r\n\r\n")),
+            (Operation::Pops, "POST /api/v1/tenants/acme/lists/l0000007 ", Some("\"head\"}")),
             (Operation::PutsEverywhere, "PUT /api/v1/tenants/acme/keys/k0000007?ack=all ", None),
             (
                 Operation::Any,

@@ -85,16 +85,6 @@ pub fn run(launcher: &Launcher, options: &SuiteOptions) -> Result<SuiteReport> {
     for (operation, runs) in modes {
         rows.push(ReportRow::new("freshness and durability", operation.title(), CONNECTIONS, &runs));
     }
-    for operation in Operation::COST_TABLE {
-        workload::prepare(&mut kvfleet, operation, options.keys)?;
-        let mut runs = Vec::new();
-        for _ in 0..options.rounds {
-            let stats = workload::measure(&mut kvfleet, &options.workload(operation, CONNECTIONS))?;
-            eprintln!("{operation:?} at {CONNECTIONS}: {stats}");
-            runs.push(stats);
-        }
-        rows.push(ReportRow::new("the price of each operation", operation.title(), CONNECTIONS, &runs));
-    }
 
     // Compare one member with three, and the storage engines. The three-member cluster on disk is still running.
     let mut single = launcher.start(System::Kvfleet, 1)?;

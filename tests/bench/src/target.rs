@@ -68,3 +68,29 @@ impl Comparison<'_> {
         cells.map(str::to_owned).into()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_have_a_lower_limit_and_latencies_an_upper_limit() {
+        for (target, value, expected) in [
+            (Target::AtLeast(0.8), 81.0, "≥ 0.8 | met"),
+            (Target::AtLeast(0.8), 79.0, "missed"),
+            (Target::AtLeast(0.8), 0.0, "invalid"),
+            (Target::AtMost(3.0), 299.0, "≤ 3 | met"),
+            (Target::AtMost(3.0), 301.0, "missed"),
+            (Target::AtMost(3.0), 0.0, "invalid"),
+        ] {
+            let comparison = Comparison {
+                load: "",
+                baseline: "",
+                metric: "",
+                target: Some(target),
+            };
+            let text = comparison.row(&[(value, 100.0)]).join(" | ");
+            assert!(text.contains(expected), "{text}");
+        }
+    }
+}

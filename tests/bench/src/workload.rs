@@ -14,7 +14,7 @@ use super::{
     cluster::{Cluster, System},
     disk,
     load::{self, Callers, Load, LoadMode},
-    request::{Operation, PUSH_BATCH, Template, TenantAuth},
+    request::{Operation, Template, TenantAuth},
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +29,8 @@ pub struct Workload {
     pub warm_up: Duration,
     /// Measured period.
     pub duration: Duration,
+    /// Whether each request has an `Idempotency-Key` and a `KV-Sequence`.
+    pub has_sequences: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -169,12 +171,11 @@ pub fn prepare(cluster: &mut Cluster, operation: Operation, keys: usize) -> Resu
     if cluster.system == System::Bare {
         return Ok(());
     }
-    if operation.needs_records() {
+    if !operation.is_write() {
         fill(cluster, keys)?;
     }
-    if let Some(elements) = operation.list_len() {
+    if operation == Operation::Pops {
         cluster.refresh_leader()?;
-        let lists = operation.record_count(keys);
         let token = cluster.token.clone();
         let tenant = TenantAuth {
             name: "acme",
@@ -182,14 +183,12 @@ pub fn prepare(cluster: &mut Cluster, operation: Operation, keys: usize) -> Resu
         };
         let load = Load {
             address: cluster.address,
-            template: Template::list_setup(operation, &tenant, lists),
-            connections: lists.min(64),
-            threads: lists.min(2),
+            template: Template::list_setup(&tenant),
+            connections: 64,
+            threads: 2,
             mode: LoadMode::EachKey,
         };
-        for _ in 0..elements.div_ceil(PUSH_BATCH) {
-            load::run_checked(&load, &Callers::default())?;
-        }
+        load::run_checked(&load, &Callers::default())?;
     }
     cluster.wait_idle()?;
     Ok(())
@@ -199,25 +198,18 @@ pub fn prepare(cluster: &mut Cluster, operation: Operation, keys: usize) -> Resu
 pub fn measure(cluster: &mut Cluster, workload: &Workload) -> Result<RunStats> {
     let operation = workload.operation;
     ensure_supported(cluster, operation)?;
-    let deletes = operation == Operation::Deletes;
-    if deletes {
-        fill(cluster, workload.keys)?;
-        cluster.wait_idle()?;
-    }
     cluster.refresh_leader()?;
+    let mut template = cluster.template(operation, operation.record_count(workload.keys));
+    template.sequence = workload.has_sequences.then(Default::default);
     let load = Load {
         address: cluster.address,
-        template: cluster.template(operation, operation.record_count(workload.keys)),
+        template,
         connections: workload.connections,
         // A thread without a connection would be idle.
         threads: workload.threads.min(workload.connections),
-        mode: if deletes {
-            LoadMode::EachKey
-        } else {
-            LoadMode::Timed {
-                warm_up: workload.warm_up,
-                duration: workload.duration,
-            }
+        mode: LoadMode::Timed {
+            warm_up: workload.warm_up,
+            duration: workload.duration,
         },
     };
     measure_load(cluster, &load, operation.stored_bytes())

@@ -45,21 +45,8 @@ enum Command {
     PutsEverywhere(SingleArgs),
     /// Batches of 100 durable writes.
     Batches(SingleArgs),
-    /// PATCH of existing records (kvfleet).
-    Updates(SingleArgs),
-    /// Counter increments (kvfleet).
-    Counts(SingleArgs),
-    /// Alternating push and pop on lists of 10 elements (kvfleet).
-    #[command(name = "lists-of-10")]
-    ListsOf10(SingleArgs),
-    /// Alternating push and pop on lists of 1,000 elements (kvfleet).
-    #[command(name = "lists-of-1000")]
-    ListsOf1000(SingleArgs),
-    /// Alternating push and pop on lists of almost 100,000 elements (kvfleet).
-    #[command(name = "lists-of-100000")]
-    ListsOf100000(SingleArgs),
-    /// Deletes of existing records, once per record (kvfleet).
-    Deletes(SingleArgs),
+    /// Pops at the head of lists (kvfleet).
+    Pops(SingleArgs),
     /// Latency of a light tenant beside each kind of busy neighbour, and the share of its rate that the neighbour keeps.
     Isolation(WithLauncher<isolation::IsolationOptions>),
     /// Cost of TLS, of passwords and of a flood of logins (kvfleet).
@@ -72,7 +59,7 @@ enum Command {
     Commits(CommitsArgs),
     /// Compare kvfleet with etcd, Redis and a bare HTTP handler, and the ratios with their targets.
     Compare(WithLauncher<PeerOptions>),
-    /// Compare kvfleet's Redis port with Redis, Kvrocks and REST, and the ratios with their targets.
+    /// Compare kvfleet's Redis port with Redis and Kvrocks, and measure its latency beside other loads.
     Redis(WithLauncher<redis_port::RedisOptions>),
     /// Compare large Redis collections with small ones and with strings, and the ratios with their targets.
     Collections(WithLauncher<collections::CollectionOptions>),
@@ -107,6 +94,9 @@ struct SingleArgs {
     /// Use a kvfleet tenant that is a full cache, so that each put evicts a record.
     #[arg(long, conflicts_with = "system")]
     full_cache: bool,
+    /// Send `Idempotency-Key` and `KV-Sequence` with each request, as kvfleet's clients do.
+    #[arg(long, conflicts_with = "system")]
+    sequences: bool,
     /// Number of measurements on the same cluster.
     #[arg(long, default_value_t = 1)]
     runs: u32,
@@ -190,12 +180,7 @@ fn run_command(command: Command) -> Result<()> {
         Command::Leader(args) => run(&args, Operation::Leader),
         Command::PutsEverywhere(args) => run(&args, Operation::PutsEverywhere),
         Command::Batches(args) => run(&args, Operation::Batches),
-        Command::Updates(args) => run(&args, Operation::Updates),
-        Command::Counts(args) => run(&args, Operation::Counts),
-        Command::ListsOf10(args) => run(&args, Operation::ListsOf10),
-        Command::ListsOf1000(args) => run(&args, Operation::ListsOf1000),
-        Command::ListsOf100000(args) => run(&args, Operation::ListsOf100000),
-        Command::Deletes(args) => run(&args, Operation::Deletes),
+        Command::Pops(args) => run(&args, Operation::Pops),
         Command::Isolation(WithLauncher { launcher, options }) => isolation::run(&launcher, &options),
         Command::Access(WithLauncher { launcher, options }) => access::run(&launcher, &options),
         Command::Backup(WithLauncher { launcher, options }) => backup::run(&launcher, &options),
@@ -234,6 +219,7 @@ fn run(args: &SingleArgs, operation: Operation) -> Result<()> {
         keys: args.keys,
         warm_up: Duration::from_secs(args.warm_up),
         duration: Duration::from_secs(args.seconds),
+        has_sequences: args.sequences,
     };
     for _ in 0..args.runs {
         let stats = workload::measure(&mut cluster, &workload)?;
@@ -250,6 +236,7 @@ fn compare_commits(args: CommitsArgs) -> Result<()> {
         keys: args.keys,
         warm_up: Duration::from_millis(100),
         duration: Duration::from_millis(700),
+        has_sequences: false,
     };
     let launcher = Launcher {
         directory: args.directory,

@@ -10,19 +10,8 @@ pub enum Case {
     BesideScript,
     Alone,
     BesidePipelines,
-    RestGet,
-    Get,
     FollowerSet,
-    RestPut,
-    RedisSet,
     Set,
-    Limiter,
-    Incr,
-    RedisIncr,
-    OneSet,
-    OnePipeline,
-    Pipelines,
-    RedisPipelines,
 }
 
 impl Case {
@@ -31,24 +20,9 @@ impl Case {
             Case::BesideScript => "light tenant beside an endless script",
             Case::Alone => "light tenant alone",
             Case::BesidePipelines => "light tenant beside pipelines",
-            Case::RestGet => "REST: get",
-            Case::Get => "GET",
             Case::FollowerSet => "SET through a follower",
-            Case::RestPut => "REST: put",
-            Case::RedisSet => "Redis: SET",
             Case::Set => "SET",
-            Case::Limiter => "limiter script on one key",
-            Case::Incr => "INCR of one key",
-            Case::RedisIncr => "Redis: INCR of one key",
-            Case::OneSet => "SET, one client",
-            Case::OnePipeline => "pipeline of 100 SETs, one client",
-            Case::Pipelines => "pipeline of 100 SETs",
-            Case::RedisPipelines => "Redis: pipeline of 100 SETs",
         }
-    }
-
-    pub fn runs_on_redis(self) -> bool {
-        matches!(self, Case::RedisSet | Case::RedisIncr | Case::RedisPipelines)
     }
 }
 

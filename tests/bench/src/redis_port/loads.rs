@@ -1,4 +1,4 @@
-//! Starts kvfleet with its Redis port, and Redis, and runs one load at a time on them.
+//! Starts kvfleet with its Redis port, and runs one load at a time on it.
 
 use std::{net::SocketAddr, thread, time::Duration};
 
@@ -7,91 +7,57 @@ use kvfleet_harness::cluster::Port;
 
 use super::case::{Case, Sample};
 use crate::{
-    cluster::{Cluster, System},
+    cluster::Cluster,
     isolation::{client::TenantClient, light::LightTenant},
     kvfleet::OTHER,
     launcher::Launcher,
     load::{self, Load, LoadMode, LoadStats},
-    redis_client::RedisClient,
-    request::{BATCH_SIZE, KEY_PLACEHOLDER, Operation, Template, VALUE_PLACEHOLDER, redis_command},
+    request::{BATCH_SIZE, Template},
     workload,
 };
 
 const MEMBERS: usize = 3;
 const CLIENTS: usize = 64;
-const SET: &[&[u8]] = &[b"SET", KEY_PLACEHOLDER, VALUE_PLACEHOLDER];
-const INCR: &[&[u8]] = &[b"INCR", b"counter"];
-/// A fixed-window rate limiter.
-pub const LIMITER: &str = "local hits = redis.call('INCR', KEYS[1])
-if redis.call('PTTL', KEYS[1]) < 0 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
-return hits";
 
 pub struct Loads {
     kvfleet: Cluster,
-    redis: Option<Cluster>,
     keys: usize,
     duration: Duration,
 }
 
 impl Loads {
-    /// Starts the systems that `cases` need, and writes their records.
-    pub fn start(launcher: &Launcher, cases: &[Case], keys: usize, duration: Duration) -> Result<Self> {
-        let needs_redis = cases.iter().any(|case| case.runs_on_redis());
-        let mut redis = needs_redis.then(|| launcher.start(System::Redis, MEMBERS)).transpose()?;
+    /// Starts the members, and writes their records.
+    pub fn start(launcher: &Launcher, keys: usize, duration: Duration) -> Result<Self> {
         let (mut kvfleet, _) = launcher.start_with_redis(MEMBERS, "")?;
         LightTenant::prepare(&TenantClient::new(&kvfleet, OTHER)?)?;
-        for cluster in redis.iter_mut().chain([&mut kvfleet]) {
-            workload::fill(cluster, keys)?;
-            cluster.wait_idle()?;
-        }
-        Ok(Loads {
-            kvfleet,
-            redis,
-            keys,
-            duration,
-        })
+        workload::fill(&mut kvfleet, keys)?;
+        kvfleet.wait_idle()?;
+        Ok(Loads { kvfleet, keys, duration })
     }
 
     /// Runs one load, and waits until the system is idle again. Fails if any request fails.
     pub fn measure(&mut self, case: Case) -> Result<Sample> {
         self.kvfleet.refresh_leader()?;
-        let redis = self.redis.as_ref().filter(|_| case.runs_on_redis());
-        let cluster = redis.unwrap_or(&self.kvfleet);
-        let keys = self.keys;
-        let baseline = |template| self.load(cluster.address, template, CLIENTS);
-        let pipeline = |words: &[&[u8]], commands| Template::redis_pipelines(&[words], commands, keys);
+        let sets = |commands| self.port_load(Template::redis_sets(commands, self.keys), CLIENTS);
         let load = match case {
-            Case::RestGet => baseline(cluster.template(Operation::Gets, keys)),
-            Case::RestPut | Case::RedisSet => baseline(cluster.template(Operation::Puts, keys)),
-            Case::RedisIncr => baseline(Template::redis_replicated(INCR, 1, keys)),
-            Case::RedisPipelines => baseline(Template::redis_replicated(SET, BATCH_SIZE, keys)),
-            Case::Get => self.port_load(Template::redis(Operation::Gets, keys), CLIENTS),
-            Case::Set => self.port_load(pipeline(SET, 1), CLIENTS),
-            Case::Incr => self.port_load(pipeline(INCR, 1), CLIENTS),
-            Case::Pipelines => self.port_load(pipeline(SET, BATCH_SIZE), CLIENTS),
-            Case::OneSet => self.port_load(pipeline(SET, 1), 1),
-            Case::OnePipeline => self.port_load(pipeline(SET, BATCH_SIZE), 1),
+            Case::Set => sets(1),
             Case::FollowerSet => Load {
                 address: self
                     .kvfleet
                     .member_addresses(Port::Redis)
                     .nth((self.kvfleet.leader + 1) % MEMBERS)
                     .context("no follower")?,
-                ..self.port_load(pipeline(SET, 1), CLIENTS)
+                ..sets(1)
             },
-            Case::Limiter => {
-                let load_script = redis_command(&[b"SCRIPT", b"LOAD", LIMITER.as_bytes()]);
-                let sha = RedisClient::connect(&self.kvfleet)?.send(&[load_script])?.concat();
-                self.port_load(pipeline(&[b"EVALSHA", sha.as_bytes(), b"1", b"limiter", b"60000"], 1), CLIENTS)
-            }
             Case::Alone => return run_light(self.light_tenant()?),
             Case::BesidePipelines => {
-                let (sample, busy) = self.measure_beside(self.port_load(pipeline(SET, BATCH_SIZE), CLIENTS))?;
+                let (sample, busy) = self.measure_beside(sets(BATCH_SIZE))?;
                 ensure!(busy.errors.is_empty(), "failed pipelines: {:?}", busy.errors);
                 return Ok(sample);
             }
             Case::BesideScript => {
-                let (sample, busy) = self.measure_beside(self.port_load(pipeline(&[b"EVAL", b"while true do end", b"0"], 1), 1))?;
+                let script = Template::redis_pipelines(&[&[b"EVAL", b"while true do end", b"0"]], 1, self.keys);
+                let (sample, busy) = self.measure_beside(self.port_load(script, 1))?;
                 // A script times out after a second. More frequent errors mean that it did not run.
                 let max_timeouts = self.neighbour_duration().as_secs() + 2;
                 let timed_out = busy.total == 0 && busy.errors.iter().all(|(code, count)| code == "ERR" && *count <= max_timeouts);
@@ -99,7 +65,7 @@ impl Loads {
                 return Ok(sample);
             }
         };
-        let stats = workload::measure_load(cluster, &load, None)?;
+        let stats = workload::measure_load(&self.kvfleet, &load, None)?;
         ensure!(stats.errors.is_empty(), "failed requests: {:?}", stats.errors);
         Ok(Sample::Load(stats))
     }

@@ -4,7 +4,7 @@ use std::{process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 
-use super::{loads::LIMITER, server::Server};
+use super::server::Server;
 use crate::{
     launcher::{Launcher, find_tool},
     quiet::QuietTenant,
@@ -13,6 +13,10 @@ use crate::{
     target::{Comparison, Target::AtLeast},
 };
 
+/// A fixed-window rate limiter.
+const LIMITER: &str = "local hits = redis.call('INCR', KEYS[1])
+if redis.call('PTTL', KEYS[1]) < 0 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
+return hits";
 const TWENTY_CALLS: &str = "for i = 1, 20 do redis.call('INCR', KEYS[1]) end";
 const VALUE_BYTES: usize = 100;
 

@@ -3,12 +3,10 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 
 use super::{
-    operation::{BATCH_SIZE, KEY_BYTES, LARGE_BATCH_SIZE, Operation, VALUE_BYTES},
+    operation::{BATCH_SIZE, KEY_BYTES, LARGE_BATCH_SIZE, LIST_ELEMENTS, LISTS, Operation, VALUE_BYTES},
     template::{Request, Slot, StringTable, Template, batch_body, many_random_values, random_values},
 };
 
-/// Number of elements per push while a list is being created.
-pub const PUSH_BATCH: usize = 1_000;
 const ELEMENT_BYTES: usize = 16;
 
 /// Name and bearer token of the tenant that sends the requests.
@@ -59,34 +57,21 @@ impl TenantAuth<'_> {
     }
 }
 
-fn push_body(elements: usize) -> String {
-    let element = format!("\"{}\"", "e".repeat(ELEMENT_BYTES));
-    format!(r#"{{"op":"push","values":[{}]}}"#, vec![element; elements].join(","))
-}
-
 impl Template {
     /// Builds a template for kvfleet's REST API.
     pub fn kvfleet(operation: Operation, tenant: &TenantAuth<'_>, keys: usize) -> Template {
         let octets = "application/octet-stream";
         let value = "v".repeat(VALUE_BYTES);
         let read = |query| tenant.request(("GET", "keys", query), "", "", false);
-        let write = |method, query| tenant.request((method, "keys", query), octets, &value, true);
+        let write = |query| tenant.request(("PUT", "keys", query), octets, &value, true);
         let mut values = StringTable::new(random_values());
         let requests = match operation {
             Operation::Gets => vec![read("")],
             Operation::Any => vec![read("?consistency=any")],
             Operation::Leader => vec![read("?consistency=leader")],
-            Operation::Puts => vec![write("PUT", "")],
-            Operation::PutsEverywhere => vec![write("PUT", "?ack=all")],
-            Operation::Updates => vec![write("PATCH", "")],
-            Operation::Deletes => vec![tenant.request(("DELETE", "keys", ""), "", "", false)],
-            Operation::Counts => vec![tenant.json("counters", r#"{"add":1}"#)],
-            Operation::ListsOf10 | Operation::ListsOf1000 | Operation::ListsOf100000 => {
-                vec![
-                    tenant.json("lists", &push_body(1)),
-                    tenant.json("lists", r#"{"op":"pop","end":"head"}"#),
-                ]
-            }
+            Operation::Puts => vec![write("")],
+            Operation::PutsEverywhere => vec![write("?ack=all")],
+            Operation::Pops => vec![tenant.json("lists", r#"{"op":"pop","end":"head"}"#)],
             Operation::Batches => {
                 values = StringTable::new(random_values().map(|value| STANDARD.encode(value).into_bytes()));
                 vec![tenant.batch(values.width, BATCH_SIZE)]
@@ -107,10 +92,10 @@ impl Template {
         Template::new(requests, 'k', LARGE_BATCH_SIZE, values, LARGE_BATCH_SIZE)
     }
 
-    /// Builds pushes that create the lists of `operation`, with at most [`PUSH_BATCH`] elements each.
-    pub fn list_setup(operation: Operation, tenant: &TenantAuth<'_>, lists: usize) -> Template {
-        let elements = operation.list_len().unwrap_or_default().min(PUSH_BATCH);
-        let requests = vec![tenant.json("lists", &push_body(elements))];
-        Template::new(requests, operation.key_prefix(), lists, StringTable::new(random_values()), 0)
+    /// Builds the pushes that create the lists for pops.
+    pub fn list_setup(tenant: &TenantAuth<'_>) -> Template {
+        let body = serde_json::json!({"op": "push", "values": vec!["e".repeat(ELEMENT_BYTES); LIST_ELEMENTS]});
+        let requests = vec![tenant.json("lists", &body.to_string())];
+        Template::new(requests, Operation::Pops.key_prefix(), LISTS, StringTable::new(random_values()), 0)
     }
 }

@@ -117,6 +117,29 @@ pub struct Template {
     pub protocol: Protocol,
     /// The password for `AUTH` on each new RESP connection.
     pub password: Option<String>,
+    /// Makes each HTTP request idempotent, as the clients do.
+    pub sequence: Option<Sequence>,
+}
+
+/// The `Idempotency-Key` and `KV-Sequence` of one client.
+#[derive(Clone, Default)]
+pub struct Sequence {
+    /// Chosen at the first request, so that each copy of a template has its own.
+    key: Option<u64>,
+    last: u64,
+    request: Vec<u8>,
+}
+
+impl Sequence {
+    /// Returns `request` with the headers of the next number.
+    fn add_to(&mut self, request: &[u8], rng: &mut Rng) -> &[u8] {
+        let key = self.key.get_or_insert_with(|| rng.u64(..));
+        self.last += 1;
+        let headers = format!("Idempotency-Key: {key}\r\nKV-Sequence: {}\r\n", self.last);
+        let (line, rest) = request.split_at(request.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1));
+        self.request = [line, headers.as_bytes(), rest].concat();
+        &self.request
+    }
 }
 
 #[derive(Clone)]
@@ -161,6 +184,7 @@ impl Template {
             min_body_len,
             protocol: Protocol::Http,
             password: None,
+            sequence: None,
         }
     }
 
@@ -204,7 +228,10 @@ impl Template {
                 self.values.copy(rng.usize(..self.values.len()), slot);
             }
         }
-        bytes
+        match &mut self.sequence {
+            Some(sequence) => sequence.add_to(bytes, rng),
+            None => bytes,
+        }
     }
 }
 

@@ -9,10 +9,18 @@ check: [dev/pytest, tests/redis/formats, -k, grows_to_the_value_size]
 name: string-padding-is-not-accounted
 proves: short commands cannot allocate unlimited memory
 file: lib/redis/src/command/string.rs
-find: "db.hold(length - old.len())?;"
+find: "db.hold(capacity - old_capacity)?;"
 replace: ""
 prepare: [[make, build]]
 check: [dev/pytest, tests/redis/formats, -k, padding_counts]
+---
+name: each-edit-copies-the-string
+proves: the edits of a round share one copy of their string
+file: lib/redis/src/command/string.rs
+find: "db.set(key, Value::String(Bytes::new()), Expiry::Keep)?;"
+replace: ""
+prepare: [[make, build]]
+check: [dev/pytest, tests/redis/test_string_edits.py, -k, script_share_one_copy]
 ---
 name: bitop-writes-with-read-scope
 proves: BITOP needs write access to its destination

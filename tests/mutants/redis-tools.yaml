@@ -7,10 +7,10 @@ prepare: [[make, build]]
 check: [dev/pytest, tests/redis, -k, learns_only_the_usage]
 ---
 name: memory-usage-ignores-rules
-proves: MEMORY USAGE and OBJECT authorise their key
+proves: MEMORY USAGE authorises its key
 file: node/src/redis/executor/keyspace.rs
-find: "u64)>, Error> {\n        let key = self.key(key)?;"
-replace: "u64)>, Error> {\n        let key = lookup_key(self.database, key);"
+find: "Footprint>, Error> {\n        let key = self.key(key)?;"
+replace: "Footprint>, Error> {\n        let key = lookup_key(self.database, key);"
 prepare: [[make, build]]
 check: [dev/pytest, tests/redis, -k, learns_only_the_usage]
 ---
@@ -57,7 +57,7 @@ check: [dev/pytest, tests/redis, -k, same_bytes]
 name: discarded-round-is-counted
 proves: INFO counts a command once
 file: node/src/redis/executor/task/commit.rs
-find: "round.overlay.retain(&self.state.collections, &[], &[]);"
+find: "round.overlay.retain(&self.state.values, &[], &[]);"
 replace: "self.shared.statistics.add_round(&round.overlay.counts);"
 prepare: [[make, build]]
 check: [dev/pytest, tests/redis, -k, each_command_once]

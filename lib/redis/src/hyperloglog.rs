@@ -20,6 +20,8 @@ const INDEX_BITS: u32 = 14;
 pub(crate) const REGISTERS: usize = 1 << INDEX_BITS;
 const HASH_SEED: u64 = 0xadc8_3b19;
 const HEADER_BYTES: usize = 16;
+/// In the last byte of the header.
+const STALE: u8 = 0x80;
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 /// The default of `hll-sparse-max-bytes` in Redis. It includes the header.
@@ -45,21 +47,17 @@ impl HyperLogLog {
     /// Sparse registers are checked only when they are used.
     pub(crate) fn decode(string: &[u8]) -> Result<Self, Error> {
         match string.split_first_chunk::<HEADER_BYTES>() {
-            Some((&header @ [b'H', b'Y', b'L', b'L', encoding, ..], body))
-                if encoding == SPARSE || (encoding == DENSE && body.len() == dense::bytes(REGISTERS)) =>
-            {
-                Ok(HyperLogLog {
-                    header,
-                    body: body.to_vec(),
-                })
-            }
+            Some((&header @ [b'H', b'Y', b'L', b'L', encoding, ..], body)) if encoding == SPARSE || is_dense(string) => Ok(HyperLogLog {
+                header,
+                body: body.to_vec(),
+            }),
             _ => Err(Error::Reply("WRONGTYPE Key is not a valid HyperLogLog string value.".to_owned())),
         }
     }
 
     /// Marks the cached count as stale.
     pub(crate) fn encode(mut self) -> Vec<u8> {
-        self.header[15] |= 0x80;
+        self.header[15] |= STALE;
         [self.header.as_slice(), &self.body].concat()
     }
 
@@ -77,9 +75,8 @@ impl HyperLogLog {
 
     /// Returns whether a register has changed.
     pub(crate) fn add(&mut self, element: &[u8]) -> Result<bool, Error> {
-        let hash = murmur2::murmur64a(element, HASH_SEED);
-        let zeros = (hash >> INDEX_BITS).trailing_zeros().min(u64::BITS - INDEX_BITS);
-        self.raise(hash as usize % REGISTERS, zeros as u8 + 1)
+        let (index, value) = register(element);
+        self.raise(index, value)
     }
 
     /// Sets a register to `value` if it is lower, and returns whether it was.
@@ -109,6 +106,33 @@ impl HyperLogLog {
             return Ok(());
         }
         sparse::merge_into(&self.body, union).ok_or_else(corrupted)
+    }
+}
+
+/// Returns the index of an element's register, and the value to which the element raises it.
+fn register(element: &[u8]) -> (usize, u8) {
+    let hash = murmur2::murmur64a(element, HASH_SEED);
+    let zeros = (hash >> INDEX_BITS).trailing_zeros().min(u64::BITS - INDEX_BITS);
+    (hash as usize % REGISTERS, zeros as u8 + 1)
+}
+
+/// Whether a string is a dense HyperLogLog. No change to it can fail, so it needs no copy.
+pub(crate) fn is_dense(string: &[u8]) -> bool {
+    matches!(string, [b'H', b'Y', b'L', b'L', DENSE, ..]) && string.len() == HEADER_BYTES + dense::bytes(REGISTERS)
+}
+
+/// Whether an element would change a dense string.
+pub(crate) fn changes_dense(string: &[u8], element: &[u8]) -> bool {
+    let (index, value) = register(element);
+    string.get(HEADER_BYTES..).and_then(|body| dense::get(body, index)) < Some(value)
+}
+
+/// Adds an element to a dense string, and marks the cached count as stale.
+pub(crate) fn add_to_dense(string: &mut [u8], element: &[u8]) {
+    if let Some((header, body)) = string.split_first_chunk_mut::<HEADER_BYTES>() {
+        let (index, value) = register(element);
+        header[15] |= STALE;
+        dense::raise(body, index, value);
     }
 }
 

@@ -7,6 +7,9 @@ use crate::collection::Collection;
 use kvfleet_collections::Error;
 pub use kvfleet_collections::Type;
 
+/// The buffer of a string that has grown in place exceeds its length by at most the length divided by this.
+pub const SPARE_DIVISOR: usize = 8;
+
 #[derive(Clone)]
 pub enum Value {
     String(Bytes),

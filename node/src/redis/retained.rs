@@ -1,4 +1,4 @@
-//! A map of one tenant that is bounded by its share of a pool, for scripts, cursors and decoded collections.
+//! A map of one tenant that is bounded by its share of a pool, for scripts, cursors and large values.
 
 use std::{
     borrow::Borrow,

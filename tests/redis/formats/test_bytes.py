@@ -29,3 +29,16 @@ def test_lcs_chooses_the_same_subsequence(same):
         first, second = (bytes(rng.choices(b"abc\0", k=length)) for length in lengths)
         same(["MSET", "a", first, "b", second], "LCS a b", "LCS a b LEN", "LCS a b IDX", "LCS a b IDX MINMATCHLEN 3 WITHMATCHLEN")
     assert "Insufficient memory" in same(["SET", "a", "x" * 11_585], "LCS a a LEN")
+
+
+def test_edit_changes_no_earlier_reply_and_no_other_key(same):
+    edits = ["SETBIT a 1 0", "GET a", "APPEND a xy", "APPEND a z", "COPY a b", "SETRANGE a 1 q", "RENAME a c", "BITFIELD c INCRBY u8 0 1"]
+    sketches = [["PFADD", "p", *range(2_000)], "COPY p q", "GET p", ["PFADD", "p", *range(3_000)], "PFADD p 1"]
+    same("MULTI", ["SET", "a", "a" * 2_000], *edits, *sketches, "MGET a b c p q", "EXEC", "MGET a b c p q")
+
+
+def test_ranges_at_word_boundaries(same):
+    for fill, other in [(0, 1), (1, 0)]:
+        for bit in (0, 63, 64, 71, 127, 128, 199):
+            reads = [f"{name} {start} {stop} BIT" for name, start, stop in product(["BITCOUNT k", f"BITPOS k {other}"], [0, 3], [127, -1])]
+            same(["SET", "k", bytes([0xFF * fill]) * 25], f"SETBIT k {bit} {other}", *reads)

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use super::arguments::{is, split};
 use super::bitmap::{is_set, parse_offset};
 use super::spec::Access;
-use super::string::{overwrite, padded_copy, read};
+use super::string::{read_part, take};
+use crate::event::Class;
 use crate::keyspace::{Error, Expiry, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;
@@ -64,29 +65,37 @@ impl Field {
         )
     }
 
-    /// Returns the number that was stored.
-    fn set(&self, string: &mut [u8], number: i128, overflow: Overflow) -> Option<i64> {
-        let number = match overflow {
-            Overflow::Fail if !self.values.contains(&number) => return None,
-            Overflow::Saturate => number.clamp(self.values.start, self.values.end - 1) as i64,
-            Overflow::Wrap | Overflow::Fail => self.wrap(number),
-        };
+    fn set(&self, string: &mut [u8], number: i64) {
         for (place, bit) in self.bits.clone().rev().enumerate() {
-            let byte = string.get_mut(bit / 8)?;
+            let Some(byte) = string.get_mut(bit / 8) else { return };
             let mask = 0x80 >> (bit % 8);
             *byte = if (number >> place) & 1 == 1 { *byte | mask } else { *byte & !mask };
         }
-        Some(number)
     }
 
-    fn apply(&self, string: &mut [u8], operation: Operation) -> Option<i64> {
-        let old = self.get(string);
-        match operation {
-            Operation::Get => Some(old),
-            Operation::Increment(amount, overflow) => self.set(string, i128::from(old) + i128::from(amount), overflow),
+    /// Returns the number that an operation stores in the place of `old`, if any.
+    fn new_number(&self, old: i64, operation: Operation) -> Option<i64> {
+        let (number, overflow) = match operation {
+            Operation::Get => return None,
+            Operation::Increment(amount, overflow) => (i128::from(old) + i128::from(amount), overflow),
             // In Redis, a negative number overflows an unsigned field at the upper end.
-            Operation::Set(new, overflow) if self.values.start == 0 => self.set(string, new.cast_unsigned().into(), overflow).map(|_| old),
-            Operation::Set(new, overflow) => self.set(string, new.into(), overflow).map(|_| old),
+            Operation::Set(new, overflow) if self.values.start == 0 => (new.cast_unsigned().into(), overflow),
+            Operation::Set(new, overflow) => (new.into(), overflow),
+        };
+        match overflow {
+            Overflow::Fail if !self.values.contains(&number) => None,
+            Overflow::Saturate => Some(number.clamp(self.values.start, self.values.end - 1) as i64),
+            Overflow::Wrap | Overflow::Fail => Some(self.wrap(number)),
+        }
+    }
+}
+
+impl Operation {
+    fn reply(self, old: i64, new: Option<i64>) -> Reply {
+        match (self, new) {
+            (Operation::Get, _) | (Operation::Set(..), Some(_)) => Reply::Integer(old),
+            (Operation::Increment(..), Some(new)) => Reply::Integer(new),
+            (_, None) => Reply::Nil,
         }
     }
 }
@@ -122,33 +131,43 @@ pub(super) fn bitfield(db: &mut dyn Keyspace, arguments: &[Bytes], allowed: Acce
     db.spend(words.len())?;
     let operations = parse_operations(words)?;
     let writes = operations.iter().filter(|(_, operation)| !matches!(operation, Operation::Get));
-    let Some(length) = writes.map(|(field, _)| field.bits.end.div_ceil(8)).max() else {
-        let string = read(db, key)?.unwrap_or_default();
-        return Ok(Reply::Array(
-            operations.iter().map(|(field, _)| Reply::Integer(field.get(&string))).collect(),
-        ));
-    };
-    if allowed == Access::Read {
+    let length = writes.map(|(field, _)| field.bits.end.div_ceil(8)).max().unwrap_or(0);
+    if length > 0 && allowed == Access::Read {
         return Err(Error::new("BITFIELD_RO only supports the GET subcommand"));
     }
-    let old = read(db, key)?.unwrap_or_default();
-    let mut string = padded_copy(db, &old, length)?;
-    let has_grown = string.len() > old.len();
-    let mut is_changed = false;
+    let string = read_part(db, key)?.unwrap_or_default();
+    let grows = length > string.len();
+
+    // The operations before the first change only read. If that is all of them, the key is not written.
     let mut replies = Vec::new();
-    for (field, operation) in operations {
+    for (field, operation) in &operations {
         db.spend(1)?;
-        let before = field.get(&string);
-        let result = field.apply(&mut string, operation);
-        let has_written = result.is_some() && !matches!(operation, Operation::Get);
-        is_changed |= has_written && (has_grown || field.get(&string) != before);
-        replies.push(result.map_or(Reply::Nil, Reply::Integer));
+        let old = field.get(&string);
+        let new = field.new_number(old, *operation);
+        if new.is_some_and(|new| grows || new != old) {
+            break;
+        }
+        replies.push(operation.reply(old, new));
     }
+    let is_changed = replies.len() < operations.len();
+    if !is_changed && !grows {
+        return Ok(Reply::Array(replies));
+    }
+
+    let mut string = take(db, key, string, length)?;
+    for (field, operation) in operations.iter().skip(replies.len()) {
+        db.spend(1)?;
+        let old = field.get(&string);
+        let new = field.new_number(old, *operation);
+        if let Some(new) = new {
+            field.set(&mut string, new);
+        }
+        replies.push(operation.reply(old, new));
+    }
+    db.set(key, Value::String(string.into()), Expiry::Keep)?;
+    // If every write overflows, Redis extends the string without a notification.
     if is_changed {
-        overwrite(db, key, string, "setbit")?;
-    } else if has_grown {
-        // If every write overflows, Redis extends the string without a notification.
-        db.set(key, Value::String(string.into()), Expiry::Keep)?;
+        db.notify(Class::String, "setbit", key)?;
     }
     Ok(Reply::Array(replies))
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::arguments::{exactly, is, split};
-use super::string::{BYTES_PER_ELEMENT, clamped_range, overwrite, padded_copy, read, replace};
+use super::string::{BYTES_PER_ELEMENT, clamped_range, overwrite, read, read_part, replace, take};
 use crate::event::Class;
 use crate::keyspace::{Access, Error, Expiry, Keyspace};
 use crate::number::parse_integer;
@@ -27,7 +27,7 @@ pub(super) fn is_set(string: &[u8], bit: usize) -> bool {
 pub(super) fn getbit(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, offset] = exactly(arguments)?;
     let bit = parse_offset(offset, 1)?;
-    Ok(Reply::flag(is_set(&read(db, key)?.unwrap_or_default(), bit)))
+    Ok(Reply::flag(is_set(&read_part(db, key)?.unwrap_or_default(), bit)))
 }
 
 pub(super) fn setbit(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
@@ -36,10 +36,10 @@ pub(super) fn setbit(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply
     let Ok(value @ 0..=1) = parse_integer(value) else {
         return Err(Error::new("bit is not an integer or out of range"));
     };
-    let old = read(db, key)?.unwrap_or_default();
+    let old = read_part(db, key)?.unwrap_or_default();
     let previous = i64::from(is_set(&old, bit));
     if previous != value || bit / 8 >= old.len() {
-        let mut string = padded_copy(db, &old, bit / 8 + 1)?;
+        let mut string = take(db, key, old, bit / 8 + 1)?;
         if previous != value
             && let Some(byte) = string.get_mut(bit / 8)
         {
@@ -64,16 +64,16 @@ fn bit_range(string: &[u8], start: i64, stop: i64, unit: usize) -> Range<usize> 
     range.start * unit..range.end * unit
 }
 
-/// Splits a range into the bits before the first whole byte, the whole bytes, and the bits after them.
-fn align(string: &[u8], bits: Range<usize>) -> (Range<usize>, &[u8], Range<usize>) {
+/// Splits a range into the bits before the first whole byte, words of 64 bits, and the bits after them.
+fn align(string: &[u8], bits: Range<usize>) -> (Range<usize>, &[[u8; 8]], Range<usize>) {
     let start = bits.start.next_multiple_of(8).min(bits.end);
-    let bytes = string.get(start / 8..bits.end / 8).unwrap_or_default();
-    (bits.start..start, bytes, start + bytes.len() * 8..bits.end)
+    let (words, _) = string.get(start / 8..bits.end / 8).unwrap_or_default().as_chunks();
+    (bits.start..start, words, start + words.len() * 64..bits.end)
 }
 
 pub(super) fn bitcount(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let ([key], range) = split(arguments)?;
-    let Some(string) = read(db, key)? else {
+    let Some(string) = read_part(db, key)? else {
         return Ok(Reply::Integer(0));
     };
     let bits = match range {
@@ -84,11 +84,11 @@ pub(super) fn bitcount(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Rep
         },
         _ => return Err(Error::syntax()),
     };
-    let (head, bytes, tail) = align(&string, bits);
-    db.spend(bytes.len() / BYTES_PER_ELEMENT)?;
-    let in_bytes: u32 = bytes.iter().map(|byte| byte.count_ones()).sum();
+    let (head, words, tail) = align(&string, bits);
+    db.spend(size_of_val(words) / BYTES_PER_ELEMENT)?;
+    let in_words: u32 = words.iter().map(|word| u64::from_ne_bytes(*word).count_ones()).sum();
     Ok(Reply::count(
-        in_bytes as usize + head.chain(tail).filter(|bit| is_set(&string, *bit)).count(),
+        in_words as usize + head.chain(tail).filter(|bit| is_set(&string, *bit)).count(),
     ))
 }
 
@@ -99,7 +99,7 @@ pub(super) fn bitpos(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply
         1 => (true, 0),
         _ => return Err(Error::new("The bit argument must be 1 or 0.")),
     };
-    let Some(string) = read(db, key)? else {
+    let Some(string) = read_part(db, key)? else {
         return Ok(Reply::Integer(if wanted { -1 } else { 0 }));
     };
     if range.len() > 3 {
@@ -111,9 +111,9 @@ pub(super) fn bitpos(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply
     let bits = bit_range(&string, start, stop.unwrap_or(-1), unit);
     // A range without an end includes the clear bit after the string.
     let end = bits.end + usize::from(stop.is_none() && !bits.is_empty());
-    let (head, bytes, _) = align(&string, bits);
-    db.spend(bytes.len() / BYTES_PER_ELEMENT)?;
-    let rest = head.end + 8 * bytes.iter().take_while(|byte| **byte == skipped_byte).count()..end;
+    let (head, words, _) = align(&string, bits);
+    db.spend(size_of_val(words) / BYTES_PER_ELEMENT)?;
+    let rest = head.end + 64 * words.iter().take_while(|word| **word == [skipped_byte; 8]).count()..end;
     let found = head.chain(rest).find(|bit| is_set(&string, *bit) == wanted);
     Ok(found.map_or(Reply::Integer(-1), Reply::count))
 }
@@ -166,10 +166,8 @@ pub(super) fn bitop(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply,
         db.spend(1)?;
         length = read(db, key)?.map_or(length, |source| source.len().max(length));
     }
-    let mut result = padded_copy(db, &[], length)?;
-    if operator == Operator::And {
-        result.fill(0xff);
-    }
+    db.hold(length)?;
+    let mut result = vec![if operator == Operator::And { 0xff } else { 0 }; length];
     for key in keys {
         db.spend(length / BYTES_PER_ELEMENT)?;
         operator.apply(&mut result, &read(db, key)?.unwrap_or_default());

@@ -3,13 +3,13 @@
 use bytes::Bytes;
 
 use super::arguments::split;
-use super::string;
-use crate::hyperloglog::{HyperLogLog, REGISTERS, estimate};
+use super::string::{self, BYTES_PER_ELEMENT};
+use crate::hyperloglog::{self, HyperLogLog, REGISTERS, estimate};
 use crate::keyspace::{Access, Error, Keyspace};
 use crate::reply::Reply;
 
 fn read(db: &mut dyn Keyspace, key: &[u8]) -> Result<Option<HyperLogLog>, Error> {
-    db.spend(REGISTERS)?;
+    db.spend(REGISTERS / BYTES_PER_ELEMENT)?;
     string::read(db, key)?.as_deref().map(HyperLogLog::decode).transpose()
 }
 
@@ -30,11 +30,29 @@ fn update(
     Ok(is_changed)
 }
 
+/// Adds elements to `old`, the dense string of `key`. Returns whether it has changed.
+fn add_in_place(db: &mut dyn Keyspace, key: &[u8], old: Bytes, elements: &[Bytes]) -> Result<bool, Error> {
+    db.spend(elements.len())?;
+    let Some(first) = elements.iter().position(|element| hyperloglog::changes_dense(&old, element)) else {
+        return Ok(false);
+    };
+    let mut string = string::take(db, key, old, 0)?;
+    for element in elements.iter().skip(first) {
+        db.spend(1)?;
+        hyperloglog::add_to_dense(&mut string, element);
+    }
+    string::overwrite(db, key, string, "pfadd")?;
+    Ok(true)
+}
+
 pub(super) fn pfadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let ([key], elements) = split(arguments)?;
+    if let Some(old) = string::read(db, key)?.filter(|old| hyperloglog::is_dense(old)) {
+        return add_in_place(db, key, old, elements).map(Reply::flag);
+    }
     let is_changed = update(db, key, |db, sketch| {
         elements.iter().try_fold(false, |is_changed, element| {
-            db.spend(1)?;
+            db.spend(sketch.encoded_len().div_ceil(BYTES_PER_ELEMENT))?;
             Ok(sketch.add(element)? || is_changed)
         })
     });
@@ -71,7 +89,7 @@ pub(super) fn pfmerge(db: &mut dyn Keyspace, keys: &[Bytes]) -> Result<Reply, Er
         }
         for (index, value) in union.into_iter().enumerate().filter(|(_, value)| *value > 0) {
             if !sketch.is_dense() {
-                db.spend(1)?;
+                db.spend(sketch.encoded_len().div_ceil(BYTES_PER_ELEMENT))?;
             }
             sketch.raise(index, value)?;
         }

@@ -20,20 +20,19 @@ pub(super) fn memory(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply
             return Err(Error::syntax());
         }
     }
-    Ok(db
-        .footprint(key)?
-        .map_or(Reply::Nil, |(_, bytes)| Reply::Integer(bytes.cast_signed())))
+    let bytes = db.footprint(key)?.map(|footprint| footprint.value_bytes + footprint.other_bytes);
+    Ok(bytes.map_or(Reply::Nil, |bytes| Reply::Integer(bytes.cast_signed())))
 }
 
 pub(super) fn object(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [subcommand, key] = arguments else {
         return Ok(help("OBJECT"));
     };
-    let Some((value_type, _)) = db.footprint(key)? else {
+    let Some(info) = db.info(key)? else {
         return Ok(Reply::Nil);
     };
     match subcommand.to_ascii_uppercase().as_slice() {
-        b"ENCODING" => Ok(Reply::bulk(match value_type {
+        b"ENCODING" => Ok(Reply::bulk(match info.value_type {
             Type::String => "raw",
             Type::List => "quicklist",
             Type::Hash | Type::Set => "hashtable",

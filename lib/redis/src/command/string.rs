@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::arguments::{TimeFormat, exactly, index_range, is, pairs, split};
 use super::collection::bounded_array;
@@ -11,7 +11,7 @@ use crate::event::Class;
 use crate::keyspace::{Error, Expiry, Keyspace};
 use crate::number::{add_floats, add_integers, parse_integer};
 use crate::reply::Reply;
-use crate::value::{Type, Value};
+use crate::value::{SPARE_DIVISOR, Type, Value};
 
 /// Copying this many bytes costs about as much as visiting one element of a collection.
 pub(super) const BYTES_PER_ELEMENT: usize = 64;
@@ -25,6 +25,11 @@ pub(super) fn read(db: &mut dyn Keyspace, key: &[u8]) -> Result<Option<Bytes>, E
         Some(Value::Counter(number)) => Ok(Some(number.to_string().into())),
         Some(_) => Err(Error::wrong_type()),
     }
+}
+
+/// Like [`read`], for a command that uses only part of the string.
+pub(super) fn read_part(db: &mut dyn Keyspace, key: &[u8]) -> Result<Option<Bytes>, Error> {
+    read(db, key).inspect(|_| db.cache(key))
 }
 
 /// Replaces a key of any type, as SET does.
@@ -43,15 +48,46 @@ pub(super) fn overwrite(db: &mut dyn Keyspace, key: &[u8], value: impl Into<Byte
     db.notify(Class::String, event, key)
 }
 
-/// Copies a string, and appends zeros up to `min_length`. A short command can ask for 512 MiB, so the checks precede the allocation.
-pub(super) fn padded_copy(db: &mut dyn Keyspace, old: &[u8], min_length: usize) -> Result<Vec<u8>, Error> {
+/// Takes `old`, the string of `key`, for a change in place, and appends zeros up to `min_length`. The key is left with an empty string, so
+/// the caller must [`overwrite`] it unless the command is aborted.
+///
+/// The string is copied if the store, an argument, a reply or another key shares it. So usually only a round's first change copies it.
+pub(super) fn take(db: &mut dyn Keyspace, key: &[u8], old: Bytes, min_length: usize) -> Result<BytesMut, Error> {
+    // A short command can ask for 512 MiB, so the checks precede the allocation.
     let length = min_length.max(old.len());
     db.check_element(length)?;
-    db.hold(length - old.len())?;
-    db.spend(length / BYTES_PER_ELEMENT)?;
-    let mut string = vec![0; length];
-    string.split_at_mut(old.len()).0.copy_from_slice(old);
+
+    db.set(key, Value::String(Bytes::new()), Expiry::Keep)?;
+    let mut string = match old.try_into_mut() {
+        Ok(own) if length <= own.capacity() => own,
+        // With spare capacity, repeated growth takes linear time.
+        Ok(own) => reallocate(db, &own, own.capacity(), length + length / SPARE_DIVISOR)?,
+        Err(shared) => reallocate(db, &shared, shared.len(), length)?,
+    };
+    db.spend((length - string.len()) / BYTES_PER_ELEMENT)?;
+    string.resize(length, 0);
     Ok(string)
+}
+
+/// Copies a string to a buffer that replaces one of `old_capacity` bytes.
+fn reallocate(db: &mut dyn Keyspace, old: &[u8], old_capacity: usize, capacity: usize) -> Result<BytesMut, Error> {
+    db.hold(capacity - old_capacity)?;
+    db.spend(old.len() / BYTES_PER_ELEMENT)?;
+    let mut string = BytesMut::with_capacity(capacity);
+    string.extend_from_slice(old);
+    Ok(string)
+}
+
+/// Writes `part` at the offset `start` of `old`, the string of `key`. Replies with the new length.
+fn write_at(db: &mut dyn Keyspace, key: &[u8], old: Bytes, start: usize, part: &[u8], event: &'static str) -> Result<Reply, Error> {
+    let end = start + part.len();
+    let mut string = take(db, key, old, end)?;
+    if let Some(range) = string.get_mut(start..end) {
+        range.copy_from_slice(part);
+    }
+    let length = string.len();
+    overwrite(db, key, string, event)?;
+    Ok(Reply::count(length))
 }
 
 /// Like [`index_range`], but an end before the first position selects that position.
@@ -213,42 +249,41 @@ pub(super) fn incrbyfloat(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<
 
 pub(super) fn append(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, suffix] = exactly(arguments)?;
-    let old = match read(db, key)? {
+    let old = match read_part(db, key)? {
         Some(old) if suffix.is_empty() => return db.notify(Class::String, "append", key).map(|()| Reply::count(old.len())),
         old => old.unwrap_or_default(),
     };
-    let length = old.len() + suffix.len();
-    db.spend(length / BYTES_PER_ELEMENT)?;
-    overwrite(db, key, [old.as_ref(), suffix].concat(), "append")?;
-    Ok(Reply::count(length))
+    let start = old.len();
+    write_at(db, key, old, start, suffix, "append")
 }
 
 pub(super) fn setrange(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, offset, part] = exactly(arguments)?;
     let start = usize::try_from(parse_integer(offset)?).map_err(|_| Error::new("offset is out of range"))?;
-    let end = start.saturating_add(part.len());
-    let old = read(db, key)?.unwrap_or_default();
+    let old = read_part(db, key)?.unwrap_or_default();
     if part.is_empty() {
         return Ok(Reply::count(old.len()));
-    } else if end > MAX_REDIS_STRING_BYTES {
+    } else if start.saturating_add(part.len()) > MAX_REDIS_STRING_BYTES {
         return Err(Error::new("string exceeds maximum allowed size (proto-max-bulk-len)"));
     }
-    let mut string = padded_copy(db, &old, end)?;
-    string.splice(start..end, part.iter().copied());
-    overwrite(db, key, string, "setrange")?;
-    Ok(Reply::count(end.max(old.len())))
+    write_at(db, key, old, start, part, "setrange")
 }
 
 pub(super) fn strlen(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key] = exactly(arguments)?;
-    Ok(Reply::count(read(db, key)?.map_or(0, |value| value.len())))
+    if db.info(key)?.is_some_and(|info| info.value_type != Type::String) {
+        return Err(Error::wrong_type());
+    }
+    Ok(Reply::count(
+        db.footprint(key)?.map_or(0, |footprint| footprint.value_bytes as usize),
+    ))
 }
 
 pub(super) fn getrange(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, start, stop] = exactly(arguments)?;
     let start = parse_integer(start)?;
     let stop = parse_integer(stop)?;
-    let value = read(db, key)?.unwrap_or_default();
+    let value = read_part(db, key)?.unwrap_or_default();
     if start < 0 && start > stop {
         return Ok(Reply::bulk(""));
     }

@@ -16,6 +16,10 @@ pub(super) fn encode(registers: &[u8]) -> Vec<u8> {
     registers.as_chunks().0.iter().copied().flat_map(pack).collect()
 }
 
+pub(super) fn get(body: &[u8], index: usize) -> Option<u8> {
+    unpack(*body.as_chunks().0.get(index / 4)?).get(index % 4).copied()
+}
+
 /// Returns whether the register was lower, or `None` if it does not exist.
 pub(super) fn raise(body: &mut [u8], index: usize, value: u8) -> Option<bool> {
     let group = body.as_chunks_mut().0.get_mut(index / 4)?;

@@ -49,7 +49,7 @@ pub(super) struct RedisPort {
     pub(super) tracked_keys: Arc<SharePool>,
     /// The memory of unsent invalidations. It is separate, because a table keeps all the memory that it gets.
     pub(super) invalidations: Arc<SharePool>,
-    collections: Arc<SharePool>,
+    values: Arc<SharePool>,
     scripts: Arc<SharePool>,
     cursors: Arc<SharePool>,
     /// By permanent id.
@@ -104,7 +104,7 @@ impl RedisPort {
             pipelines: SharePool::budgeted(|budget| budget.requests / 4),
             tracked_keys: SharePool::budgeted(|budget| budget.requests / 4),
             invalidations: SharePool::budgeted(|budget| budget.requests / 16),
-            collections: SharePool::budgeted(|budget| budget.requests / 4),
+            values: SharePool::budgeted(|budget| budget.requests / 4),
             scripts: SharePool::budgeted(|budget| budget.requests / 16),
             cursors: SharePool::budgeted(|budget| budget.requests / 32),
             tenants: Locked::default(),
@@ -129,7 +129,7 @@ impl RedisPort {
             worker_keys: Arc::clone(&self.worker_keys),
             queues: Locked::default(),
             shared: Arc::clone(&shared),
-            collections: Locked::new(Retained::new(&self.collections, tenant, USUAL_ENTRIES)),
+            values: Locked::new(Retained::new(&self.values, tenant, USUAL_ENTRIES)),
             cursors: Locked::new(Cursors::new(&self.cursors, tenant)),
             scripts: Locked::new(Scripts::new(&self.scripts, tenant)),
             info: Locked::new(ServerInfo::new()),

@@ -19,7 +19,7 @@ use crate::redis::job::{Job, Unit};
 use crate::redis::outcome::{Outcome, rejected};
 use crate::redis::pubsub::event::RoundEvents;
 
-/// A run takes no more units once it holds this much memory.
+/// A run takes no more units once it holds this much memory, besides the values that its first unit has read.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// The number of a connection's consecutive reads that ran on a thread.
@@ -107,6 +107,7 @@ impl Run {
         let started = (overlay.budget.place == Place::Thread).then(Instant::now);
         let principal = job.principal();
         let mut outcomes = Vec::with_capacity(job.units.len());
+        let mut max_bytes = None;
         let mut context = Context::new(state, &mut overlay, &mut effects, &mut events, &mut draining, job, &principal);
         for unit in &job.units {
             let result = match unit {
@@ -124,12 +125,15 @@ impl Run {
             {
                 break;
             }
+            let bytes = context.overlay.budget.work_bytes();
+            let reply_bytes = || result.as_ref().map_or(0, Reply::size) as u64;
+            let max_bytes = *max_bytes.get_or_insert_with(|| bytes.saturating_sub(reply_bytes()) + MAX_BYTES);
             outcomes.push(result.or_else(rejected));
-            if started.is_some_and(|started| started.elapsed() >= MAX_DURATION) || context.overlay.budget.work_bytes() >= MAX_BYTES {
+            if started.is_some_and(|started| started.elapsed() >= MAX_DURATION) || bytes >= max_bytes {
                 break;
             }
         }
-        overlay.retain(&state.collections, &[], &[]);
+        overlay.retain(&state.values, &[], &[]);
         Run {
             overlay,
             effects,

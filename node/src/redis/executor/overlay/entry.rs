@@ -31,6 +31,12 @@ pub(crate) struct Attributes {
     pub(super) content_type: Option<(Kind, String)>,
 }
 
+impl Attributes {
+    pub(crate) fn metadata_bytes(&self) -> u64 {
+        self.metadata.iter().map(|(name, text)| (name.len() + text.len()) as u64).sum()
+    }
+}
+
 impl Entry {
     pub(crate) fn new(value: Value, expires_at_ms: Option<u64>, attributes: Attributes) -> Self {
         let info = KeyInfo {
@@ -68,18 +74,16 @@ impl Entry {
         })
     }
 
-    /// The size of the metadata and the value. A collection counts as its JSON text.
-    pub(crate) fn bytes(&self) -> u64 {
-        let value = match (&self.value, &self.stored, &self.moved) {
+    /// A collection counts as its JSON text.
+    pub(crate) fn value_bytes(&self) -> u64 {
+        match (&self.value, &self.stored, &self.moved) {
             (_, Some(header), _) if !self.is_modified => header.value_length(),
             (_, _, Some(moved)) => moved.value.len() as u64,
             (Some(Value::String(text)), ..) => text.len() as u64,
             (Some(Value::Counter(number)), ..) => number.to_string().len() as u64,
             (Some(Value::Collection(collection)), ..) => collection.bytes(),
             (None, ..) => self.paged.map_or(0, |paged| paged.bytes),
-        };
-        let metadata: usize = self.attributes.metadata.iter().map(|(name, text)| name.len() + text.len()).sum();
-        value + metadata as u64
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {

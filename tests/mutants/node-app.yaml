@@ -232,6 +232,20 @@ find: (*until > now && self.pause_credit >= MAX_RESERVATION)
 replace: (*until > now)
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "limits::scheduler"]
 ---
+name: a-backlog-passes-the-gate
+proves: heavy tenants run for one slice between two polls of the sockets
+file: node/core/src/limits/scheduler/gate.rs
+find: state.spent + cost < SLICE
+replace: cost < SLICE
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "limits::scheduler"]
+---
+name: short-steps-overtake-queued-ones
+proves: short steps cannot starve the heavy tenants that wait at the gate
+file: node/core/src/limits/scheduler/gate.rs
+find: if !state.queue.is_empty() {
+replace: if false {
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "limits::scheduler"]
+---
 name: long-work-waits-behind-new-requests
 proves: a heavy tenant's long requests do not all hold a thread at the same time
 file: node/core/src/limits/scheduler/gate.rs

@@ -1,7 +1,7 @@
 //! Divides the CPU time of the client ports, and the log, among tenants (docs/internals/adr/0015).
 //!
 //! While only one tenant is active, nothing is charged or queued. Otherwise the CPU time of every request is charged to its tenant's
-//! `account`. The requests of a light tenant run immediately. Those of a heavy tenant wait at the `gate` before each step, and long steps
+//! `account`. The requests of a light tenant run immediately. A backlog of heavy steps waits at the `gate`, and long steps
 //! are cut into slices (`work`). Writes are charged by their estimated cost, and the `throttle` slows heavy writers while light tenants wait.
 //!
 //! Every request is also measured for the module `metering`, which does not affect the scheduling.

@@ -126,10 +126,10 @@ impl Account {
         self.current_usage().add(cost);
     }
 
-    /// Queues the tenant's next step at the gate. The receiver completes when the step may run.
-    pub(super) fn enqueue(&self) -> oneshot::Receiver<()> {
-        let cost = self.current_usage().average_step;
-        self.gate.enqueue(self.tenant, cost, self.weight.load(Relaxed))
+    /// Queues the tenant's next step at the gate, unless it may run at once. The receiver completes when the step may run.
+    pub(super) fn pass_or_enqueue(&self) -> Option<oneshot::Receiver<()>> {
+        let cost = self.usage.lock().average_step;
+        (!self.gate.try_pass(cost)).then(|| self.gate.enqueue(self.tenant, cost, self.weight.load(Relaxed)))
     }
 
     /// Queues the next slice of the tenant's long work at the gate.

@@ -3,6 +3,8 @@
 //! The dispatcher releases one slice of work per CPU, and then yields until the runtime has run it and polled its sockets. So the runtime's
 //! own queue, which is first in, first out, stays short, and the backlog forms here. A released step holds nothing: a client that stops
 //! reading cannot block the gate. Each request has at most one step in the queue for itself and one for its blocking read.
+//!
+//! Without a backlog, steps pass without queueing until they have used up that slice.
 
 use std::{
     collections::BTreeMap,
@@ -52,6 +54,10 @@ struct State {
     last_dispatch: LastDispatch,
     /// The time since which no CPU has been free.
     stalled_since: Option<Instant>,
+    /// The estimated cost of the steps that have started since the runtime last polled its sockets.
+    spent: Duration,
+    /// The estimated end of the last of those steps.
+    busy_until: Instant,
 }
 
 struct LastDispatch {
@@ -110,6 +116,8 @@ impl Gate {
                     is_paused: false,
                 },
                 stalled_since: None,
+                spent: Duration::ZERO,
+                busy_until: Instant::now(),
             }),
             freed: Notify::new(),
             offloaded: AtomicU32::new(0),
@@ -118,6 +126,28 @@ impl Gate {
 
     pub(super) fn queued_steps(&self) -> u64 {
         self.state.lock().queued_steps
+    }
+
+    /// Lets a step with an estimated cost run at once, if none is queued and the slices of the free CPUs have room for it.
+    pub(super) fn try_pass(&self, cost: Duration) -> bool {
+        let mut state = self.state.lock();
+        if !state.queue.is_empty() {
+            return false;
+        }
+        let now = Instant::now();
+        // A worker without steps polls the sockets.
+        if now >= state.busy_until + SLICE {
+            state.spent = Duration::ZERO;
+        }
+        let may_pass = state.spent + cost < SLICE * self.free_cpus(&state, state.reserved_until(now));
+        if may_pass {
+            state.spend(cost, now);
+        }
+        may_pass
+    }
+
+    fn free_cpus(&self, state: &State, reserved_until: Option<Instant>) -> u32 {
+        self.cpus.saturating_sub(state.running + u32::from(reserved_until.is_some()))
     }
 
     /// Queues a step with an estimated cost. Must be called within the runtime that runs the steps.
@@ -176,12 +206,13 @@ impl Gate {
     fn dispatch(self: &Arc<Self>) -> Dispatch {
         let mut state = self.state.lock();
         let now = Instant::now();
-        let reserved_until = state.reserved_until(now);
+        state.begin_dispatch(now);
         if state.queue.is_empty() {
             state.has_dispatcher = false;
             return Dispatch::Empty;
         }
-        let free = self.cpus.saturating_sub(state.running + u32::from(reserved_until.is_some()));
+        let reserved_until = state.reserved_until(now);
+        let free = self.free_cpus(&state, reserved_until);
         if free == 0 {
             let limit = *state.stalled_since.get_or_insert(now) + MAX_STALL;
             if now < limit {
@@ -190,12 +221,11 @@ impl Gate {
             }
         }
         state.stalled_since = None;
-        let mut budget = SLICE * free.max(1);
         let mut released = Vec::new();
-        while !budget.is_zero()
+        while state.spent < SLICE * free.max(1)
             && let Some(step) = state.queue.pop()
         {
-            budget = budget.saturating_sub(step.cost);
+            state.spend(step.cost, now);
             released.push(step.release);
         }
         drop(state);
@@ -212,8 +242,10 @@ impl Gate {
 }
 
 impl State {
-    /// Accounts for the time since the last dispatch, and returns the end of the reservations if they may stop heavy work now.
-    fn reserved_until(&mut self, now: Instant) -> Option<Instant> {
+    /// Accounts for the time since the last dispatch, in which the runtime has polled its sockets.
+    fn begin_dispatch(&mut self, now: Instant) {
+        self.spent = Duration::ZERO;
+        self.busy_until = now;
         let last = std::mem::replace(&mut self.last_dispatch, LastDispatch { at: now, is_paused: false });
         let elapsed = now - last.at;
         self.pause_credit = if last.is_paused {
@@ -221,6 +253,15 @@ impl State {
         } else {
             (self.pause_credit + elapsed).min(MAX_PAUSE_CREDIT)
         };
+    }
+
+    fn spend(&mut self, cost: Duration, now: Instant) {
+        self.spent += cost;
+        self.busy_until = self.busy_until.max(now) + cost;
+    }
+
+    /// Returns the end of the reservations if they may stop heavy work now.
+    fn reserved_until(&self, now: Instant) -> Option<Instant> {
         let (_, until) = self.reservations.last_key_value()?;
         // A pause can last this long, so it needs that much credit.
         (*until > now && self.pause_credit >= MAX_RESERVATION).then_some(*until)

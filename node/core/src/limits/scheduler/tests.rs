@@ -53,6 +53,36 @@ async fn only_a_heavy_tenant_beside_another_is_queued() {
     assert!(request(&scheduler, HEAVY).now_or_never().is_some(), "its load has ended");
 }
 
+/// Like [`contended`] with one CPU, but four steps of `HEAVY` fit into a slice.
+fn contended_with_short_steps() -> (Scheduler, Arc<Account>) {
+    let scheduler = contended(1);
+    let account = scheduler.active_account(HEAVY);
+    (0..1_000).for_each(|_| account.charge_step(Duration::from_micros(60)));
+    (scheduler, account)
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_steps_are_queued_only_beyond_a_slice() {
+    let (scheduler, account) = contended_with_short_steps();
+    for (burst, queued_steps) in [(4, 0), (4, 0), (10, 6), (4, 6)] {
+        join_all((0..burst).filter_map(|_| account.pass_or_enqueue())).await;
+        assert_eq!(scheduler.stats().queued_steps, queued_steps);
+        sleep(Duration::from_millis(1)).await;
+    }
+    assert!(account.is_heavy() && request(&scheduler, HEAVY).now_or_never().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_step_passes_neither_a_light_request_nor_a_queued_step() {
+    let (scheduler, account) = contended_with_short_steps();
+    let _light = scheduler.begin(LIGHT, 1);
+    assert!(account.pass_or_enqueue().is_some(), "the CPU is reserved");
+
+    let (_scheduler, account) = contended_with_short_steps();
+    let _queued = account.enqueue_slice();
+    assert!(account.pass_or_enqueue().is_some(), "a step is queued");
+}
+
 #[tokio::test(start_paused = true)]
 async fn light_means_the_same_on_any_machine() {
     for cpus in [1, 2, 64] {
@@ -247,7 +277,7 @@ async fn blocking_work_is_charged_to_its_request_and_waits_at_checkpoints() {
 async fn long_work_continues_before_its_tenant_begins_more() {
     let scheduler = contended(1);
     let account = scheduler.active_account(HEAVY);
-    let mut new_request = account.enqueue();
+    let mut new_request = account.pass_or_enqueue().unwrap();
     let mut slice = account.enqueue_slice().await.unwrap();
     for _ in 0..3 {
         sleep(Duration::from_millis(1)).await;
@@ -267,7 +297,7 @@ fn queued_steps_are_released_when_the_runtime_shuts_down() {
     let scheduler = contended(1);
     let mut released = {
         let _context = runtime.enter();
-        scheduler.active_account(HEAVY).enqueue()
+        scheduler.active_account(HEAVY).pass_or_enqueue().unwrap()
     };
     drop(runtime);
     assert_eq!(released.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Closed));

@@ -1,4 +1,4 @@
-//! Runs the steps of one request: waits at the gate if its tenant is heavy, and charges the CPU time that each step takes.
+//! Runs the steps of one request: passes the gate if its tenant is heavy, and charges the CPU time that each step takes.
 //!
 //! A step is one poll of the handler or of a streamed response body, or one slice of long work. Long work calls [`checkpoint`] in its loops,
 //! or [`before_processing`] if it has none. A thread-local variable carries the account to that code, which knows no tenant.
@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     metering::{
-        cpu,
+        cpu::Stopwatch,
         request::{self, OffloadedMeter, RequestMeter},
         tally::{Tally, nanos},
         tenant::TenantMeter,
@@ -43,6 +43,10 @@ const CONNECTION_COST: Duration = Duration::from_micros(60);
 /// Estimated cost per byte of a request body, which is also logged, replicated and applied.
 const RECEIVED_BYTE_NANOS: u64 = 4;
 const SENT_BYTE_NANOS: u64 = 1;
+/// Most polls are far shorter than this, so measuring them takes no system call.
+const POLL_PRECISION: Duration = SLICE;
+/// Blocking work is measured exactly, because its wall time includes waits for the disk.
+const BLOCKING_PRECISION: Duration = Duration::ZERO;
 
 thread_local! {
     /// Set while this thread runs a step, if tenants compete.
@@ -67,8 +71,7 @@ struct QueuedStep {
 
 struct Slice {
     account: Arc<Account>,
-    started: Instant,
-    cpu_start: Duration,
+    stopwatch: Stopwatch,
     running: Option<RunningSlice>,
     /// Set while another process does the work.
     waiting_since: Option<Instant>,
@@ -101,12 +104,12 @@ impl Work {
         }
         self.account.mark_active();
         if self.queued.is_none() && !self.account.is_contended() {
-            return self.meter.step(|| run_alone(|| poll(context)));
+            return self.meter.step(|| run_alone(POLL_PRECISION, || poll(context)));
         }
         if self.queued.is_none() && self.account.is_heavy() {
             self.reservation = None;
-            self.queued = Some(QueuedStep {
-                released: self.account.enqueue(),
+            self.queued = self.account.pass_or_enqueue().map(|released| QueuedStep {
+                released,
                 since: Instant::now(),
             });
         }
@@ -174,7 +177,7 @@ pub fn charged<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let meter = OffloadedMeter::for_current_request();
     move || match (meter, account) {
         (Some(meter), Some(account)) => meter.run(|| run_sliced(account, false, work)),
-        (Some(meter), None) => meter.run(|| run_blocking_alone(work)),
+        (Some(meter), None) => meter.run(|| run_alone(BLOCKING_PRECISION, work)),
         (None, _) => work(),
     }
 }
@@ -183,7 +186,7 @@ pub fn charged<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
 /// compete. The caller must not hold a lock.
 pub fn checkpoint() {
     CURRENT_SLICE.with_borrow_mut(|slice| {
-        if let Some(slice) = slice.as_mut().filter(|slice| slice.started.elapsed() >= SLICE) {
+        if let Some(slice) = slice.as_mut().filter(|slice| slice.stopwatch.wall_time() >= SLICE) {
             slice.next(slice.account.is_heavy());
         }
     });
@@ -228,18 +231,11 @@ pub fn before_processing(bytes: usize) {
     }
 }
 
-/// Runs a poll while no other tenant is active. The system calls of an exact measurement would slow down every request.
-fn run_alone<T>(work: impl FnOnce() -> T) -> T {
-    let (output, time) = cpu::estimate(work);
-    request::add_cpu(time);
-    output
-}
-
-/// Runs blocking work while no other tenant is active. Its wall time would include waits for the disk.
-fn run_blocking_alone<T>(work: impl FnOnce() -> T) -> T {
-    let start = cpu::thread_time();
+/// Runs one step while no other tenant is active.
+fn run_alone<T>(precision: Duration, work: impl FnOnce() -> T) -> T {
+    let stopwatch = Stopwatch::start(precision);
     let output = work();
-    request::add_cpu(cpu::thread_time().saturating_sub(start));
+    request::add_cpu(stopwatch.cpu_time());
     output
 }
 
@@ -247,23 +243,21 @@ fn run_blocking_alone<T>(work: impl FnOnce() -> T) -> T {
 fn run_sliced<T>(account: Arc<Account>, is_poll: bool, work: impl FnOnce() -> T) -> T {
     CURRENT_SLICE.set(Some(Slice {
         account,
-        started: Instant::now(),
-        cpu_start: cpu::thread_time(),
+        stopwatch: Stopwatch::start(if is_poll { POLL_PRECISION } else { BLOCKING_PRECISION }),
         running: None,
         waiting_since: None,
         is_poll,
     }));
     let output = work();
-    if let Some(mut slice) = CURRENT_SLICE.take() {
+    if let Some(slice) = CURRENT_SLICE.take() {
         slice.charge();
     }
     output
 }
 
 impl Slice {
-    fn charge(&mut self) {
-        let start = std::mem::replace(&mut self.cpu_start, cpu::thread_time());
-        let time = self.cpu_start.saturating_sub(start);
+    fn charge(&self) {
+        let time = self.stopwatch.cpu_time();
         self.account.charge_step(time);
         request::add_cpu(time);
     }
@@ -291,7 +285,7 @@ impl Slice {
             // Hands the worker's tasks to another thread. Doing so for polls that never wait would grow the pool by dozens of threads.
             tokio::task::block_in_place(wait);
         }
-        self.started = Instant::now();
+        self.stopwatch.restart();
     }
 }
 

@@ -5,6 +5,13 @@ find: "2 * *floor"
 replace: "NEGLIGIBLE"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'scheduler::throttle']
 ---
+name: light-writes-excuse-a-large-one
+proves: light writers go ahead of a large write, however many they are
+file: node/core/src/limits/scheduler/throttle.rs
+find: "credit.min(MAX_COVERED_COST)"
+replace: "credit.max(MAX_COVERED_COST)"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'scheduler::throttle']
+---
 name: a-heavy-writer-throttles-itself
 proves: only the waits of light tenants count
 file: node/core/src/limits/scheduler/account.rs

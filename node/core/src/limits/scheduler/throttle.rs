@@ -12,6 +12,12 @@ const WAIT_DIVISOR: u32 = 10;
 const LEVEL_INTERVAL: Duration = Duration::from_millis(125);
 /// Heavy work may always cost this many times as much as light writes. Below that, light tenants mostly wait for each other.
 const MIN_HEAVY_FACTOR: u32 = 4;
+/// Light writes beyond that ratio earn a credit, which covers a later burst of small heavy writes. This is its limit.
+const MAX_CREDIT: Duration = Duration::from_millis(20);
+/// The credit loses one in this many parts of the time. That is more than two light writers can earn.
+const CREDIT_DIVISOR: u32 = 10;
+/// The credit covers no write above this cost, which is half a slice.
+const MAX_COVERED_COST: Duration = Duration::from_millis(5);
 /// Pauses and amounts of work below this are ignored. It is the resolution of timers.
 pub const NEGLIGIBLE: Duration = Duration::from_millis(1);
 
@@ -30,6 +36,8 @@ pub(super) struct Throttle {
     commit_floor: Duration,
     /// The cost of recent heavy work beyond [`MIN_HEAVY_FACTOR`].
     heavy_lead: Duration,
+    /// The time at which the credit of light writes runs out.
+    credit_until: Instant,
     /// Replaces the level, which falls with time.
     #[cfg(test)]
     pub(super) fixed_level: Option<u32>,
@@ -42,6 +50,7 @@ impl Throttle {
             read_floor: Duration::ZERO,
             commit_floor: Duration::ZERO,
             heavy_lead: Duration::ZERO,
+            credit_until: Instant::now(),
             #[cfg(test)]
             fixed_level: None,
         }
@@ -63,11 +72,21 @@ impl Throttle {
     }
 
     pub(super) fn add_heavy_work(&mut self, cost: Duration) {
+        let credit = self.credit_until.saturating_duration_since(Instant::now()) / CREDIT_DIVISOR;
+        if cost <= credit.min(MAX_COVERED_COST) {
+            self.credit_until -= cost * CREDIT_DIVISOR;
+            return;
+        }
         self.heavy_lead = (self.heavy_lead + cost).min(LEVEL_INTERVAL);
     }
 
     pub(super) fn add_light_work(&mut self, cost: Duration) {
-        self.heavy_lead = self.heavy_lead.saturating_sub(MIN_HEAVY_FACTOR * cost);
+        let allowance = MIN_HEAVY_FACTOR * cost;
+        let earned = allowance.saturating_sub(self.heavy_lead);
+        self.heavy_lead = self.heavy_lead.saturating_sub(allowance);
+
+        let now = Instant::now();
+        self.credit_until = (self.credit_until.max(now) + earned * CREDIT_DIVISOR).min(now + MAX_CREDIT * CREDIT_DIVISOR);
     }
 
     pub(super) fn is_mostly_heavy(&self) -> bool {
@@ -99,6 +118,25 @@ impl Throttle {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_many_light_writers_outweigh_a_burst_of_small_writes() {
+        let put = Duration::from_micros(20);
+        for (case, light_per_second, heavy_writes, heavy_cost, expected) in [
+            ("a burst beside many light writers", 5_000, 500, put, false),
+            ("a long burst", 5_000, 2_000, put, true),
+            ("a large write", 5_000, 1, 500 * put, true),
+            ("a burst beside two light writers", 1_000, 60, put, true),
+        ] {
+            let mut throttle = Throttle::new();
+            for _ in 0..100 {
+                (0..light_per_second / 100).for_each(|_| throttle.add_light_work(put));
+                tokio::time::advance(Duration::from_millis(10)).await;
+            }
+            (0..heavy_writes).for_each(|_| throttle.add_heavy_work(heavy_cost));
+            assert_eq!(throttle.is_mostly_heavy(), expected, "{case}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn level_follows_the_waits_that_heavy_work_causes() {

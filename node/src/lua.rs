@@ -1,10 +1,11 @@
 //! Runs the Lua scripts of the Redis port in sandboxed child processes.
 //!
 //! Lua 5.1 is not memory-safe and cannot be interrupted inside a pattern match, so the member treats each child as untrusted.
-//! `pool`, `sandbox`, `process`, `memory` and `affinity` run in the member, `frame`, `script`, `shebang` and `size` on both sides, and
-//! the rest in the child.
+//! `pool`, `sandbox`, `channel`, `process`, `memory` and `affinity` run in the member, `frame`, `script`, `shebang` and `size` on both
+//! sides, and the rest in the child.
 
 mod affinity;
+mod channel;
 mod collector;
 mod confinement;
 mod convert;

@@ -87,7 +87,15 @@ check: [dev/pytest, tests/redis/test_lua.py, -k, output_is_bounded]
 name: commands-extend-the-cpu-limit-forever
 proves: an endless loop of commands is ended before the request timeout
 file: node/src/lua/sandbox.rs
-find: "(channel.commands + 1).min(CREDITED_COMMANDS + 10 * postponed_ms)"
-replace: "channel.commands.saturating_add(100)"
+find: "(channel.commands + commands).min(CREDITED_COMMANDS + 10 * postponed_ms)"
+replace: "channel.commands.saturating_add(100 * commands)"
 prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_lua.py, -k, endless_calls]
+---
+name: a-script-cannot-catch-a-statement
+proves: commands wait for their replies once a script may catch their errors
+file: node/src/lua/environment.lua
+find: 'local wait_for_replies = native.wait_for_replies'
+replace: 'local wait_for_replies = function() end'
+prepare: [[make, build]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, can_be_caught]

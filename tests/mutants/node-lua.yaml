@@ -27,12 +27,44 @@ replace: 'self.waiting.iter().rfind('
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "lua::pool"]
 ---
 name: a-child-serves-another-tenant
-proves: an evicted child is ended, not reused
+proves: a tenant gets only its own child
 file: node/src/lua/pool.rs
-find: 'state.idle.remove(0);'
-replace: 'return Some(Lease { pool: self, tenant, sandbox: Some(state.idle.remove(0).1) });'
+find: '*owner == tenant'
+replace: '*owner == tenant || true'
 prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "share_no_child"]
+---
+name: idle-children-have-no-memory-limit
+proves: the memory of idle children is bounded
+file: node/src/lua/pool.rs
+find: 'self.idle_bytes() > max_bytes'
+replace: 'self.idle_bytes() > 100 * max_bytes'
+prepare: [[make, build]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, idle_children]
+---
+name: statements-run-out-of-order
+proves: an error ends a script at its command, although the script did not wait
+file: node/src/lua/sandbox.rs
+find: 'for Statement { words, line } in queue {'
+replace: 'for Statement { words, line } in queue.into_iter().rev() {'
+prepare: [[make, build]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, error_ends_the_script]
+---
+name: a-failed-script-keeps-running
+proves: a child is reused only after its script has ended
+file: node/src/lua/sandbox.rs
+find: 'self.unwind(progress, &error).unwrap_or(false)'
+replace: '(matches!(progress, Ok(Progress::Calling(_))) || self.unwind(progress, &error).unwrap_or(false))'
+prepare: [[make, build]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, error_ends_the_script]
+---
+name: a-child-runs-during-a-statement
+proves: a child cannot pass its limits while the member runs a command
+file: node/src/lua/sandbox.rs
+find: '!queue.is_empty() && !is_waiting'
+replace: '!queue.is_empty() && !is_waiting && false'
+prepare: [[make, build]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, stopped_while]
 ---
 name: an-aborted-script-keeps-its-child
 proves: an aborted script does not continue under a later command's credential
@@ -44,7 +76,7 @@ check: [dev/pytest, tests/redis/test_scripts.py, -k, "after_an_aborted"]
 ---
 name: a-script-has-no-cpu-limit
 proves: an endless script is ended before the request timeout
-file: node/src/lua/sandbox.rs
+file: node/src/lua/channel.rs
 find: 'used >= CPU_LIMIT'
 replace: 'used >= 100 * CPU_LIMIT'
 prepare: [[make, build]]

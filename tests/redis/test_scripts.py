@@ -41,6 +41,10 @@ redis.call('select', 1) return redis.call('exists', 'list')
 return redis.call('exists', 'list')
 local a ~ ~ return redis.call('incr', KEYS[1])
 local function f() ~ redis.call('get', 'list') ~ end ~ f()
+redis.call('incr', 'n') ~ redis.call( ~ 'get', 'list') ~ redis.call('incr', 'n') ~ return redis.call('incr', 'n')
+local call = redis.call ~ for _, key in ipairs({'n', 'list', 'n'}) do ~ call('incr', unpack({key})) ~ end ~ error('later')
+redis.call('get', 'list') ~ pcall(function() return redis.call('incr', 'n') end)
+return redis.call('get', 'n')
 return redis.pcall('get', 'list')
 return {redis.pcall('incr', KEYS[1]).err, pcall(redis.call, 'get', 'list')}
 return {xpcall(function() redis.call('get', 'list') end, function(e) return e.err end)}
@@ -197,10 +201,63 @@ def test_scripts_get_the_replies_of_redis(node, tmp_path, protocol):
     assert not differences, "\n".join(differences)
 
 
-def test_error_keeps_earlier_writes(client):
-    with pytest.raises(redis.ResponseError, match="WRONGTYPE"):
-        client.eval("redis.call('set', 'a', 1) redis.call('lpop', 'a') redis.call('set', 'b', 1)", 0)
-    assert client.mget("a", "b") == [b"1", None]
+@pytest.mark.parametrize(
+    "rest",
+    [
+        "redis.call('set', 'b', 1)",
+        "return redis.call('set', unpack({'b', 1}))",
+        "for i = 1, 5000 do redis.call('set', 'b', i) end",
+        "while not pcall(redis.call, 'set', 'b', 1) do end",
+        "while true do end",
+        "string.find(('a'):rep(900000), ('a?'):rep(900000))",
+        f"{MEBIBYTE} s:rep(21)",
+    ],
+)
+def test_error_ends_the_script_and_keeps_earlier_writes(client, rest):
+    with pytest.raises(redis.ResponseError, match=r"^WRONGTYPE .* on @user_script:2\.$"):
+        client.eval(f"redis.call('set', 'a', 1)\nredis.call('lpop', 'a')\n{rest}", 0)
+    assert client.eval("return redis.call('mget', 'a', 'b')", 0) == [b"1", None]
+
+
+@pytest.mark.parametrize("catch", ["pcall(f)", "xpcall(f, type)", "coroutine.resume(coroutine.create(f))", "load(f)"])
+def test_error_of_a_statement_can_be_caught(client, catch):
+    assert client.eval(f"local function f() redis.call('get') end\nreturn not {catch}", 0) == 1
+
+
+def test_loaded_code_gets_the_replies_of_its_commands(client):
+    assert client.eval("\nreturn loadstring([[return redis.call('echo', 'a')]])()", 0) == b"a"
+
+
+@pytest.mark.parametrize("prefix", ["", "unpack({})"])
+def test_member_answers_only_commands_whose_reply_is_used(node, client, prefix):
+    def writes(assignment):
+        counters = Path(f"/proc/{node.members[0].process.pid}/io")
+        before = counters.read_text()
+        client.eval(f"{prefix}\nfor i = 1, 1000 do {assignment} redis.call('echo', i) end", 0)
+        first, last = (int(re.search(r"syscw: (\d+)", text)[1]) for text in (before, counters.read_text()))
+        return last - first
+
+    assert writes("") < 500 < writes("local reply =")
+
+
+def test_failed_statement_keeps_the_child(node, client):
+    child = start_child(node, client)
+    with pytest.raises(redis.ResponseError, match="Wrong number"):
+        client.eval("redis.call('get')\nreturn redis.call('ping')", 0)
+    assert client.eval("return 1", 0) == 1
+    assert stat(child)[:1] in (["R"], ["S"])
+
+
+def test_child_is_stopped_while_its_statement_runs(node, client):
+    child = start_child(node, client)
+    client.mset({"a": "a" * 1500, "b": "b" * 1500})
+    states = set()
+    with ThreadPoolExecutor() as threads:
+        result = threads.submit(client.eval, "for i = 1, 3 do redis.call('lcs', 'a', 'b') end redis.call('get') while true do end", 0)
+        while not result.done():
+            states.update(stat(child)[:1])
+    assert "Wrong number" in str(result.exception())
+    assert "T" in states
 
 
 def test_script_after_an_aborted_one_gets_its_own_reply(node):
@@ -343,15 +400,28 @@ def test_random_seed_lasts_for_one_script(client):
     assert unseeded != unseeded_again
 
 
-def test_tenants_share_no_child_and_no_script(node):
-    with contextlib.ExitStack() as stack, ThreadPoolExecutor(11) as threads:
+def test_tenants_keep_their_children_and_share_no_child_and_no_script(tmp_path):
+    with single_member(tmp_path) as node, contextlib.ExitStack() as stack, ThreadPoolExecutor(11) as threads:
         clients = [stack.enter_context(node.new_tenant().client()) for _ in range(11)]
-        assert len({start_child(node, client) for client in clients}) == 11
+        started = {start_child(node, client) for client in clients}
+        assert len(started) == 11
         counts = threads.map(lambda client: [client.eval("return redis.call('incr', 'key')", 0) for _ in range(5)], clients)
         assert list(counts) == [[1, 2, 3, 4, 5]] * 11
-        assert len(children(node)) <= 8
+        assert children(node) == started
         with pytest.raises(redis.exceptions.NoScriptError):
             clients[1].evalsha(clients[0].script_load("return 'private'"), 0)
+
+
+def test_idle_children_take_a_fifth_of_the_memory_limit(tmp_path):
+    def idle_kibibytes():
+        with contextlib.suppress(OSError, TypeError):
+            return sum(int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) for pid in children(node))
+
+    with single_member(tmp_path, flags=["--memory-limit=320Mi"]) as node:
+        for _ in range(45):
+            with node.new_tenant().client() as client:
+                assert client.eval("return #ARGV[1]", 0, bytes(500_000)) == 500_000
+        assert 48 << 10 < wait_for("the end of evicted children", idle_kibibytes) < 72 << 10
 
 
 def test_script_leaves_no_thread_of_the_member_bound_to_one_cpu(node):

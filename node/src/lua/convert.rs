@@ -85,13 +85,13 @@ fn from_resp2(lua: &Lua, reply: &Reply) -> Result<Value> {
 }
 
 /// Converts the arguments of `redis.call`. Returns `None` if one is neither a string nor a number.
-pub(super) fn to_command(arguments: impl Iterator<Item = Result<Value>>) -> Result<Option<Reply>> {
+pub(super) fn to_command(arguments: impl Iterator<Item = Result<Value>>) -> Result<Option<Vec<Reply>>> {
     let mut budget = Budget::new();
     let words = arguments.map(|argument| match &argument? {
         Value::String(text) => Ok(Some(Reply::Bulk(copy(text, &mut budget)?))),
         other => Ok(number(other).map(|number| Reply::bulk(format_double(number)))),
     });
-    Ok(words.collect::<Result<Option<_>>>()?.map(Reply::Array))
+    words.collect()
 }
 
 /// Converts the result of a script. Runs no metamethod.

@@ -4,6 +4,9 @@
 -- empty proxies, and get no function that exposes this chunk's environment, loads bytecode or registers a finalizer.
 local globals, native = ...
 local location, pcall_list = native.location, native.pcall_list
+-- Makes all further commands of the script wait. The member can end a script at a command that did not wait, but cannot pass the error to
+-- a handler. The lines that need not wait are known only for the script's own chunk.
+local wait_for_replies = native.wait_for_replies
 local next, pairs, select, type, unpack = next, pairs, select, type, unpack
 
 for name in ("_VERSION assert coroutine error gcinfo ipairs math rawequal select string table tonumber tostring type"):gmatch("%S+") do
@@ -117,15 +120,18 @@ local function with_error_text(succeeded, ...)
 end
 
 function globals.pcall(...)
+  wait_for_replies()
   return with_error_text(pcall(...))
 end
 
 function globals.xpcall(body, handler)
+  wait_for_replies()
   return with_error_value(xpcall(body, function(caught) return handler(error_value(caught)) end))
 end
 
 local resume = coroutine.resume
 function coroutine.resume(...)
+  wait_for_replies()
   return with_error_value(resume(...))
 end
 
@@ -145,6 +151,7 @@ local function is_text(value)
 end
 
 function globals.loadstring(text, name)
+  wait_for_replies()
   if not is_text(text) then wrong_type("loadstring", 1, "string", text) end
   if name ~= nil and not is_text(name) then wrong_type("loadstring", 2, "string", name) end
   -- Lua's parser cuts the name at NUL, and does not protect the result from the garbage collector. This reference does.
@@ -156,6 +163,7 @@ function globals.loadstring(text, name)
 end
 
 function globals.load(read, name)
+  wait_for_replies()
   if type(read) ~= "function" then wrong_type("load", 1, "function", read) end
   local pieces = {}
   -- The limit of the heap ends an endless reader.
@@ -201,7 +209,7 @@ local function list_pcall(...)
 end
 
 local function list_call(...)
-  local reply = pcall_list({ ... }, select("#", ...))
+  local reply = pcall_list({ ... }, select("#", ...), 2)
   if type(reply) == "table" and reply.err then error(reply) end
   return reply
 end

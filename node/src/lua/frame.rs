@@ -22,6 +22,8 @@ pub(super) enum Kind {
     Run,
     /// To the member: a command of the running script.
     Call,
+    /// To the member: a command whose reply the script discards, followed by its line. It has no response.
+    Statement,
     /// The response to `Ping`, `Compile`, `Run` or `Call`.
     Result,
     /// To the member: the script to run is not in the cache.
@@ -30,11 +32,12 @@ pub(super) enum Kind {
     Failure,
 }
 
-const KINDS: [Kind; 7] = [
+const KINDS: [Kind; 8] = [
     Kind::Ping,
     Kind::Compile,
     Kind::Run,
     Kind::Call,
+    Kind::Statement,
     Kind::Result,
     Kind::NotCompiled,
     Kind::Failure,

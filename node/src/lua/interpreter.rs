@@ -1,6 +1,11 @@
 //! The child's main loop: compiles, caches and runs scripts.
 
-use std::{collections::BTreeMap, convert::Infallible, process::ExitCode, rc::Rc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+    process::ExitCode,
+    rc::Rc,
+};
 
 use bytes::Bytes;
 use kvfleet_redis::reply::{Protocol, Reply};
@@ -9,8 +14,10 @@ use mlua::{Error, Function, Lua, LuaOptions, RegistryKey, Result, StdLib, Table,
 use super::{
     collector, confinement, convert,
     frame::Kind,
-    library::{self, CHUNK_NAME, state::ScriptState},
-    parent, shebang, size,
+    library::{self, bytecode, state::ScriptState},
+    parent,
+    script::{CHUNK_NAME, error_reply},
+    shebang, size,
 };
 
 /// The part of the heap that compiled scripts may keep. Garbage of earlier scripts may take as much again.
@@ -37,6 +44,7 @@ struct CompiledScript {
     function: RegistryKey,
     /// Whether the script may pass more arguments to a command than a native function can take.
     uses_unpack: bool,
+    result_lines: Option<Rc<BTreeSet<usize>>>,
 }
 
 impl Interpreter {
@@ -89,6 +97,7 @@ impl Interpreter {
         match chunk.set_environment(self.environment.clone()).into_function() {
             Ok(function) => {
                 let script = CompiledScript {
+                    result_lines: bytecode::result_lines(&function).map(Rc::new),
                     function: self.lua.create_registry_value(function)?,
                     uses_unpack: source.windows(6).any(|word| word == b"unpack"),
                 };
@@ -103,6 +112,7 @@ impl Interpreter {
     fn run(&self, script: &CompiledScript, sha: &[u8], keys: &Reply, arguments: &Reply) -> Result<Reply> {
         let lua = &self.lua;
         self.state.reset();
+        self.state.result_lines.replace(script.result_lines.clone());
         let keys = convert::to_lua(lua, keys, Protocol::Resp2)?;
         let arguments = convert::to_lua(lua, arguments, Protocol::Resp2)?;
         match self.run.call((&script.function, keys, arguments, script.uses_unpack))? {
@@ -110,9 +120,7 @@ impl Interpreter {
             (false, Value::Table(error)) => {
                 let message: mlua::BString = error.raw_get(1)?;
                 let location: mlua::BString = error.raw_get(2)?;
-                Ok(Reply::Error(
-                    [&message, b" script: ".as_slice(), sha, b", on ", &location, b"."].concat().into(),
-                ))
+                Ok(error_reply(&message, sha, &location))
             }
             // Lua bypasses the error handler when it has no heap or stack left.
             (false, _) => Err(Error::MemoryError(String::new())),

@@ -1,6 +1,7 @@
 //! The native functions of a script's environment. `environment.lua` assembles it.
 
 mod bit;
+pub(super) mod bytecode;
 mod cjson;
 mod cmsgpack;
 mod fenv;
@@ -16,9 +17,8 @@ use kvfleet_redis::reply::{Protocol, Reply};
 use mlua::{Error, Function, Lua, Result, Table, Value};
 
 use self::state::ScriptState;
-use super::{convert, parent};
+use super::{convert, parent, script::CHUNK_NAME};
 
-pub(super) const CHUNK_NAME: &str = "@user_script";
 const ENVIRONMENT_CHUNK_NAME: &str = "@environment";
 
 /// Returns the globals of all scripts, and the function that runs one.
@@ -26,6 +26,12 @@ pub(super) fn install(lua: &Lua, state: &Rc<ScriptState>) -> Result<(Table, Func
     let internal = lua.create_table()?;
     internal.raw_set("error_value", lua.create_function(error_value)?)?;
     internal.raw_set("location", lua.create_function(|lua, ()| Ok(location(lua)))?)?;
+    let shared = Rc::clone(state);
+    let wait_for_replies = move |_: &Lua, ()| {
+        shared.result_lines.replace(None);
+        Ok(())
+    };
+    internal.raw_set("wait_for_replies", lua.create_function(wait_for_replies)?)?;
     random::install(lua, &lua.globals().raw_get("math")?, state)?;
     let globals = lua.create_table_from([
         ("bit", bit::library(lua)?),

@@ -3,16 +3,24 @@
 use std::sync::{Arc, LazyLock};
 
 use kvfleet_node_core::limits::fair_share::{Share, SharePool};
-use kvfleet_node_state::state::TenantId;
+use kvfleet_node_state::{
+    resources::memory::{self, DEFAULT_LIMIT},
+    state::TenantId,
+};
 
 use super::process::ChildProcess;
 
 /// A child that takes more needs a slot.
-const SMALL_BYTES: u64 = 8 << 20;
+pub(super) const SMALL_BYTES: u64 = 8 << 20;
 /// There is one slot, and one more for each multiple of this size in the memory for requests.
 const BYTES_PER_SLOT: u64 = 352 << 20;
 
 static SLOTS: LazyLock<Arc<SharePool>> = LazyLock::new(|| SharePool::budgeted(|budget| 1 + budget.requests / BYTES_PER_SLOT));
+
+/// Returns the limit of the memory of all idle children.
+pub(super) fn max_idle_bytes() -> u64 {
+    memory::limit().unwrap_or(DEFAULT_LIMIT) / 5
+}
 
 #[derive(Default)]
 pub(super) enum ChildMemory {

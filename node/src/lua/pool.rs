@@ -1,31 +1,44 @@
 //! Assigns the member's children to tenants.
 
 use std::{
+    hash::{BuildHasher, RandomState},
     sync::{Condvar, MutexGuard, PoisonError},
     time::Instant,
 };
 
 use bytes::Bytes;
+use kvfleet_node_state::resources::descriptors::FdBudget;
 use kvfleet_redis::reply::Reply;
 use kvfleet_sync::locked::Locked;
 
 use super::{
+    memory,
     sandbox::Sandbox,
     script::{Cancellation, Script, ScriptError},
 };
 
-const MAX_CHILDREN: usize = 8;
+const MAX_RUNNING: usize = 8;
 
-/// The member's child processes: at most one per tenant, and eight in all. Callers wait for one in order of arrival.
-#[derive(Default)]
+/// The member's child processes: at most one per tenant. Eight run at a time, and callers wait in order of arrival.
 pub struct Sandboxes {
     state: Locked<State>,
     changed: Condvar,
+    max_idle: usize,
+}
+
+impl Default for Sandboxes {
+    fn default() -> Self {
+        Self {
+            state: Locked::default(),
+            changed: Condvar::new(),
+            max_idle: FdBudget::current().idle_scripts,
+        }
+    }
 }
 
 #[derive(Default)]
 struct State {
-    /// Children with their tenants, the least recently used first.
+    /// Children with their tenants.
     idle: Vec<(u64, Sandbox)>,
     /// Tenants that hold a lease.
     running: Vec<u64>,
@@ -37,12 +50,25 @@ struct State {
 impl State {
     fn next_ticket(&self) -> Option<u64> {
         let (ticket, _) = self.waiting.iter().find(|(_, tenant)| !self.running.contains(tenant))?;
-        (self.running.len() < MAX_CHILDREN).then_some(*ticket)
+        (self.running.len() < MAX_RUNNING).then_some(*ticket)
     }
 
     fn take_idle(&mut self, tenant: u64) -> Option<Sandbox> {
         let position = self.idle.iter().position(|(owner, _)| *owner == tenant)?;
-        Some(self.idle.remove(position).1)
+        Some(self.idle.swap_remove(position).1)
+    }
+
+    /// Ends random idle children until this one fits. If tenants take turns, the least recently used child is the next one needed.
+    fn add_idle(&mut self, tenant: u64, sandbox: Sandbox, max_idle: usize) {
+        let max_bytes = memory::max_idle_bytes().saturating_sub(sandbox.private_bytes());
+        while self.idle.len() >= max_idle.max(1) || self.idle_bytes() > max_bytes {
+            self.idle.swap_remove(RandomState::new().hash_one(()) as usize % self.idle.len());
+        }
+        self.idle.push((tenant, sandbox));
+    }
+
+    fn idle_bytes(&self) -> u64 {
+        self.idle.iter().map(|(_, sandbox)| sandbox.private_bytes()).sum()
     }
 }
 
@@ -88,6 +114,7 @@ impl Sandboxes {
                 continue;
             }
             if matches!(result, Ok(_) | Err(ScriptError::Compile(_))) && sandbox.is_reusable() {
+                sandbox.end();
                 lease.sandbox = Some(sandbox);
             }
             return result;
@@ -111,9 +138,6 @@ impl Sandboxes {
         }
         state.running.push(tenant);
         let sandbox = state.take_idle(tenant);
-        if state.running.len() + state.idle.len() > MAX_CHILDREN {
-            state.idle.remove(0);
-        }
         Some(Lease {
             pool: self,
             tenant,
@@ -144,7 +168,9 @@ impl Drop for Lease<'_> {
     fn drop(&mut self) {
         let mut state = self.pool.lock();
         state.running.retain(|tenant| *tenant != self.tenant);
-        state.idle.extend(self.sandbox.take().map(|sandbox| (self.tenant, sandbox)));
+        if let Some(sandbox) = self.sandbox.take() {
+            state.add_idle(self.tenant, sandbox, self.pool.max_idle);
+        }
         self.pool.notify(&state);
     }
 }

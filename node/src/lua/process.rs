@@ -1,11 +1,9 @@
 //! Starts, measures, kills and reaps child processes.
 
 use std::{
-    fs, io,
-    os::{
-        fd::OwnedFd,
-        unix::{net::UnixStream, process::CommandExt},
-    },
+    fs,
+    io::{self, PipeReader, PipeWriter},
+    os::unix::process::CommandExt,
     process::{Child, Command, Stdio},
     sync::mpsc::{self, Sender},
     thread,
@@ -22,7 +20,7 @@ const NICE: i32 = if cfg!(debug_assertions) { 1 } else { 10 };
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Returns the queue of the thread that starts and reaps all children. It holds at most two jobs per slot of the pool.
+/// Returns the queue of the thread that starts and reaps all children. It holds at most one job per child.
 ///
 /// The kernel sends the parent-death signal when the *thread* that started a child exits, so this thread never does.
 fn supervisor() -> io::Result<Sender<Job>> {
@@ -46,7 +44,7 @@ pub(super) struct ChildProcess {
 }
 
 impl ChildProcess {
-    pub(super) fn start(input: UnixStream, output: UnixStream) -> io::Result<Self> {
+    pub(super) fn start(input: PipeReader, output: PipeWriter) -> io::Result<Self> {
         // This path names the running executable even after its file was replaced.
         let mut command = Command::new("/proc/self/exe");
         // In its own process group, the child does not receive the terminal's Ctrl-C while the member drains.
@@ -54,10 +52,7 @@ impl ChildProcess {
         // By default the allocator maps 1 GiB before `main`, which the child's data limit could not take back.
         command.env("MIMALLOC_ARENA_RESERVE", "64MiB");
         command.env(size::VARIABLE, size::max_bytes().to_string());
-        command
-            .stdin(OwnedFd::from(input))
-            .stdout(OwnedFd::from(output))
-            .stderr(Stdio::null());
+        command.stdin(input).stdout(output).stderr(Stdio::null());
         let supervisor = supervisor()?;
         let (sender, started) = mpsc::channel();
         // The receiver outlives the job, and reports a job that was dropped.

@@ -1,12 +1,8 @@
-//! The member's side of one child: sends it scripts, serves their commands and enforces the time limits.
+//! The member's side of one child: sends it scripts, and serves their commands.
 
 use std::{
-    io::{self, BufReader, ErrorKind, Read, Write},
-    os::unix::net::UnixStream,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    io::{self, BufReader, ErrorKind},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -15,23 +11,19 @@ use kvfleet_redis::reply::Reply;
 
 use super::{
     affinity,
+    channel::{CHECK_INTERVAL, Channel},
     frame::{self, Kind},
-    memory::ChildMemory,
-    process::ChildProcess,
-    script::{Cancellation, Script, ScriptError},
+    memory::{ChildMemory, SMALL_BYTES},
+    script::{CHUNK_NAME, Cancellation, Script, ScriptError, error_reply},
     size,
 };
 
-/// CPU time after which a script is killed.
-const CPU_LIMIT: Duration = Duration::from_secs(1);
-/// Added to the limit for each command, because passing it to the member takes CPU time that the script would not use in Redis.
-const CPU_PER_COMMAND: Duration = Duration::from_micros(100);
-/// Further commands get that credit only if the script reads new rows, which also postpones its deadline.
+/// Further commands extend the CPU limit only if the script reads new rows, which also postpones its deadline.
 const CREDITED_COMMANDS: u32 = 20_000;
-/// CPU time after which a script runs at a lower priority. Each command adds a fifth of its credit.
-const SLOW_SCRIPT: Duration = Duration::from_millis(5);
-/// Time between two readings of a child's CPU time. A script that ends sooner causes none.
-const CHECK_INTERVAL: Duration = Duration::from_millis(2);
+/// A child's memory is measured again after its scripts have taken this long. It can grow only a little meanwhile.
+const MEASURE_INTERVAL: Duration = Duration::from_millis(1);
+/// Queued statements run once they have this size, or after [`CHECK_INTERVAL`].
+const QUEUE_BYTES: usize = 64 << 10;
 
 /// Runs one command of a script. `None` aborts the script.
 pub(super) type Call<'a> = &'a mut dyn FnMut(Vec<Bytes>) -> Option<Reply>;
@@ -39,6 +31,26 @@ pub(super) type Call<'a> = &'a mut dyn FnMut(Vec<Bytes>) -> Option<Reply>;
 pub(super) struct Sandbox {
     channel: BufReader<Channel>,
     disconnected: bool,
+    /// Set while the child runs a script whose reply is known already.
+    is_unwinding: bool,
+    began: Instant,
+    private_bytes: u64,
+    /// The duration of the scripts since `private_bytes` was measured.
+    unmeasured: Duration,
+}
+
+/// A command that the script does not wait for.
+struct Statement {
+    words: Vec<Bytes>,
+    line: i64,
+}
+
+/// What a script does after the statements that it has sent.
+enum Progress {
+    Running,
+    Calling(Vec<Bytes>),
+    Ended(Reply),
+    NotCompiled,
 }
 
 impl Sandbox {
@@ -54,6 +66,10 @@ impl Sandbox {
         let mut sandbox = Self {
             channel: BufReader::new(channel),
             disconnected: false,
+            is_unwinding: false,
+            began: Instant::now(),
+            private_bytes: SMALL_BYTES,
+            unmeasured: MEASURE_INTERVAL,
         };
         sandbox.exchange(Kind::Ping, &Reply::Array(Vec::new()))?;
         Ok(sandbox)
@@ -61,18 +77,27 @@ impl Sandbox {
 
     /// Resets the limits for the next script.
     pub(super) fn begin(&mut self, deadline: Instant) {
-        let channel = self.channel.get_mut();
-        channel.deadline = deadline;
-        channel.checked = Instant::now();
-        channel.cpu_baseline = None;
-        channel.commands = 0;
-        channel.is_killed = None;
+        self.began = Instant::now();
+        self.channel.get_mut().begin(deadline);
+    }
+
+    /// Updates [`Self::private_bytes`] after a script.
+    pub(super) fn end(&mut self) {
+        self.unmeasured += self.began.elapsed();
+        if self.unmeasured >= MEASURE_INTERVAL {
+            self.unmeasured = Duration::ZERO;
+            self.private_bytes = self.channel.get_ref().process.private_bytes().unwrap_or(SMALL_BYTES);
+        }
+    }
+
+    pub(super) fn private_bytes(&self) -> u64 {
+        self.private_bytes
     }
 
     /// A child can regain neither its priority nor its memory.
     pub(super) fn is_reusable(&self) -> bool {
         let channel = self.channel.get_ref();
-        !channel.low_priority && matches!(channel.memory, ChildMemory::Small)
+        !self.is_unwinding && !channel.low_priority && matches!(channel.memory, ChildMemory::Small)
     }
 
     /// Whether the child ended with no sign of having begun the script, so that another child can run it.
@@ -102,152 +127,153 @@ impl Sandbox {
         affinity::share_cpu(channel.process.pid);
         let list = |items: &[Bytes]| Reply::Array(items.iter().cloned().map(Reply::Bulk).collect());
         let request = Reply::Array(vec![Reply::bulk(script.sha.clone()), list(keys), list(arguments)]);
-        let mut response = self.exchange(Kind::Run, &request)?;
-        if response.0 == Kind::NotCompiled {
-            self.compile(script)?;
-            response = self.exchange(Kind::Run, &request)?;
-        }
-        let first_deadline = self.channel.get_ref().deadline;
+        let first_deadline = channel.deadline;
+        self.send(Kind::Run, &request)?;
         loop {
-            let command = match response {
-                (Kind::Result, reply) => return Ok(reply),
-                (Kind::Call, Reply::Array(words)) if !words.is_empty() => words.into_iter().map(|word| match word {
-                    Reply::Bulk(word) => Ok(word),
-                    _ => Err(unexpected_frame()),
-                }),
-                _ => return Err(unexpected_frame()),
-            };
+            let mut queue = Vec::new();
+            let progress = self.advance(&mut queue);
+
             let channel = self.channel.get_mut();
+            let commands = queue.len() as u32 + u32::from(matches!(progress, Ok(Progress::Calling(_))));
             let postponed_ms = channel.deadline.saturating_duration_since(first_deadline).as_millis() as u32;
-            channel.commands = (channel.commands + 1).min(CREDITED_COMMANDS + 10 * postponed_ms);
-            let reply = call(command.collect::<Result<_, _>>()?).ok_or(ScriptError::Aborted)?;
-            channel.deadline = (cancellation.deadline)();
-            response = self.exchange(Kind::Result, &reply)?;
+            channel.commands = (channel.commands + commands).min(CREDITED_COMMANDS + 10 * postponed_ms);
+
+            // The error of a statement precedes whatever the child has done since, even a crash.
+            if let Some(error) = self.run_statements(script, queue, &progress, call)? {
+                self.is_unwinding = !self.unwind(progress, &error).unwrap_or(false);
+                return Ok(error);
+            }
+            let reply = match progress? {
+                Progress::Ended(reply) => return Ok(reply),
+                Progress::Calling(words) => Some(call(words).ok_or(ScriptError::Aborted)?),
+                Progress::Running => None,
+                Progress::NotCompiled => {
+                    self.compile(script)?;
+                    self.send(Kind::Run, &request)?;
+                    None
+                }
+            };
+            self.channel.get_mut().deadline = (cancellation.deadline)();
+            if let Some(reply) = reply {
+                self.send(Kind::Result, &reply)?;
+            }
         }
     }
 
+    /// Queues statements until the child waits for the member, or until they must run.
+    fn advance(&mut self, queue: &mut Vec<Statement>) -> Result<Progress, ScriptError> {
+        let until = Instant::now() + CHECK_INTERVAL;
+        let mut bytes = 0;
+        while bytes < QUEUE_BYTES && Instant::now() < until {
+            if self.channel.buffer().is_empty() && !self.channel.get_ref().wait_for_input() {
+                break;
+            }
+            let (kind, value) = self.receive()?;
+            bytes += value.size();
+            match (kind, value) {
+                (Kind::Statement, Reply::Array(mut fields)) => match fields.pop() {
+                    Some(Reply::Integer(line)) => queue.push(Statement {
+                        words: words(fields)?,
+                        line,
+                    }),
+                    _ => return Err(unexpected_frame()),
+                },
+                (Kind::Call, Reply::Array(fields)) => return words(fields).map(Progress::Calling),
+                (Kind::Result, reply) => return Ok(Progress::Ended(reply)),
+                (Kind::NotCompiled, _) => return Ok(Progress::NotCompiled),
+                _ => return Err(unexpected_frame()),
+            }
+        }
+        self.channel.get_mut().enforce_limits().map_err(|error| self.failure(&error))?;
+        Ok(Progress::Running)
+    }
+
+    /// Runs statements until one fails, and returns the script's reply in that case.
+    fn run_statements(
+        &self,
+        script: &Script,
+        queue: Vec<Statement>,
+        progress: &Result<Progress, ScriptError>,
+        call: Call,
+    ) -> Result<Option<Reply>, ScriptError> {
+        // No limit is checked during a command, so the child must not run meanwhile.
+        let Channel { process, memory, .. } = self.channel.get_ref();
+        let is_waiting = matches!(progress, Ok(Progress::Calling(_) | Progress::Ended(_))) || matches!(memory, ChildMemory::Waiting);
+        let must_stop = !queue.is_empty() && !is_waiting;
+        if must_stop {
+            process.set_stopped(true);
+        }
+        let mut error = None;
+        for Statement { words, line } in queue {
+            if let Reply::Error(message) = call(words).ok_or(ScriptError::Aborted)? {
+                let location = format!("{CHUNK_NAME}:{line}");
+                error = Some(error_reply(&message, script.sha.as_bytes(), location.as_bytes()));
+                break;
+            }
+        }
+        if must_stop {
+            process.set_stopped(false);
+        }
+        Ok(error)
+    }
+
+    /// Lets a failed script end without running its commands, which saves the child. Returns whether it ended before it became slow.
+    fn unwind(&mut self, mut progress: Result<Progress, ScriptError>, error: &Reply) -> Result<bool, ScriptError> {
+        while self.is_reusable() {
+            match progress? {
+                Progress::Ended(_) | Progress::NotCompiled => return Ok(true),
+                Progress::Calling(_) => self.send(Kind::Result, error)?,
+                Progress::Running => {}
+            }
+            progress = self.advance(&mut Vec::new());
+        }
+        Ok(false)
+    }
+
     fn exchange(&mut self, kind: Kind, value: &Reply) -> Result<(Kind, Reply), ScriptError> {
-        let response = match frame::write(self.channel.get_mut(), kind, value) {
-            Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error),
+        self.send(kind, value)?;
+        self.receive()
+    }
+
+    fn send(&mut self, kind: Kind, value: &Reply) -> Result<(), ScriptError> {
+        match frame::write(self.channel.get_mut(), kind, value) {
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(self.failure(&error)),
             // A child that has exited may have sent the reason.
-            _ => frame::read(&mut self.channel),
-        };
-        Err(ScriptError::Failed(match response {
-            Ok((Kind::Failure, Reply::Error(reason))) => String::from_utf8_lossy(reason.get(..512).unwrap_or(&reason)).into_owned(),
-            Ok(response) => return Ok(response),
-            Err(error) if error.kind() == ErrorKind::TimedOut => error.to_string(),
-            Err(error) if error.kind() == ErrorKind::InvalidData => size::frame_exceeded(),
-            Err(_) => {
+            _ => Ok(()),
+        }
+    }
+
+    fn receive(&mut self) -> Result<(Kind, Reply), ScriptError> {
+        match frame::read(&mut self.channel).map_err(|error| self.failure(&error))? {
+            (Kind::Failure, Reply::Error(reason)) => {
+                let reason = String::from_utf8_lossy(reason.get(..512).unwrap_or(&reason));
+                Err(ScriptError::Failed(reason.into_owned()))
+            }
+            response => Ok(response),
+        }
+    }
+
+    fn failure(&mut self, error: &io::Error) -> ScriptError {
+        ScriptError::Failed(match error.kind() {
+            ErrorKind::TimedOut => error.to_string(),
+            ErrorKind::InvalidData => size::frame_exceeded(),
+            _ => {
                 self.disconnected = true;
                 "the script's process crashed or was killed".to_owned()
             }
-        }))
+        })
     }
+}
+
+fn words(fields: Vec<Reply>) -> Result<Vec<Bytes>, ScriptError> {
+    let words = fields.into_iter().map(|field| match field {
+        Reply::Bulk(word) => Some(word),
+        _ => None,
+    });
+    let words: Option<Vec<_>> = words.collect();
+    words.filter(|words| !words.is_empty()).ok_or_else(unexpected_frame)
 }
 
 fn unexpected_frame() -> ScriptError {
     ScriptError::Failed("the script's process sent an unexpected message".to_owned())
-}
-
-/// The byte streams to and from a child. Reads and writes fail with `TimedOut` once the script exceeds a time limit.
-///
-/// Unlike pipes, sockets have timeouts, which saves a `poll` per message. On a single pair, each read would wake the peer.
-struct Channel {
-    process: ChildProcess,
-    memory: ChildMemory,
-    requests: UnixStream,
-    responses: UnixStream,
-    deadline: Instant,
-    is_killed: Option<Arc<AtomicBool>>,
-    checked: Instant,
-    /// The child's CPU time at the first check of this script.
-    cpu_baseline: Option<Duration>,
-    /// The credited commands of this script.
-    commands: u32,
-    low_priority: bool,
-}
-
-impl Channel {
-    fn open(deadline: Instant) -> io::Result<Self> {
-        let (requests, input) = UnixStream::pair()?;
-        let (responses, output) = UnixStream::pair()?;
-        requests.set_write_timeout(Some(CHECK_INTERVAL))?;
-        responses.set_read_timeout(Some(CHECK_INTERVAL))?;
-        Ok(Self {
-            process: ChildProcess::start(input, output)?,
-            memory: ChildMemory::default(),
-            requests,
-            responses,
-            deadline,
-            is_killed: None,
-            // The CPU time of the start does not count, or a slow processor would replace every new child.
-            checked: deadline,
-            cpu_baseline: None,
-            commands: 0,
-            low_priority: false,
-        })
-    }
-
-    fn enforce_limits(&mut self) -> io::Result<()> {
-        let exceeded = |limit| {
-            Err(io::Error::new(
-                ErrorKind::TimedOut,
-                format!("the script exceeded {limit}: do less work in one script, for example with the library's batch size"),
-            ))
-        };
-        if self.is_killed.as_ref().is_some_and(|is_killed| is_killed.load(Relaxed)) {
-            return Err(io::Error::new(ErrorKind::TimedOut, "the script was killed"));
-        }
-        let now = Instant::now();
-        if now >= self.deadline && matches!(self.memory, ChildMemory::Waiting) {
-            return exceeded("the request timeout while other tenants' scripts held the memory");
-        }
-        if now >= self.deadline {
-            return exceeded("the request timeout");
-        }
-        if now < self.checked + CHECK_INTERVAL {
-            return Ok(());
-        }
-        self.checked = now;
-        self.memory.check(&self.process);
-        let Some(total) = self.process.cpu_time() else { return Ok(()) };
-        let used = total.saturating_sub(*self.cpu_baseline.get_or_insert(total));
-        if used >= SLOW_SCRIPT + self.commands * CPU_PER_COMMAND / 5 && !self.low_priority {
-            self.low_priority = true;
-            // On a busy CPU, a child with a lower priority would hardly run.
-            affinity::release_both(self.process.pid);
-            self.process.lower_priority();
-        }
-        if used >= CPU_LIMIT + self.commands * CPU_PER_COMMAND {
-            exceeded("1 s of CPU time")
-        } else {
-            Ok(())
-        }
-    }
-
-    fn transfer(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<usize>) -> io::Result<usize> {
-        loop {
-            self.enforce_limits()?;
-            match attempt(self) {
-                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
-                result => return result,
-            }
-        }
-    }
-}
-
-impl Read for Channel {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.transfer(|channel| channel.responses.read(buffer))
-    }
-}
-
-impl Write for Channel {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.transfer(|channel| channel.requests.write(bytes))
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
 }

@@ -11,6 +11,8 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use super::shebang;
 
+pub(super) const CHUNK_NAME: &str = "@user_script";
+
 /// A Lua script.
 #[derive(Clone, Debug)]
 pub struct Script {
@@ -46,6 +48,11 @@ pub enum ScriptError {
     Busy,
     /// The script exceeded a limit, or its child failed. The message has no error code.
     Failed(String),
+}
+
+/// Returns the reply of a script that an error has ended. `location` is a chunk's name and a line.
+pub(super) fn error_reply(message: &[u8], sha: &[u8], location: &[u8]) -> Reply {
+    Reply::Error([message, b" script: ", sha, b", on ", location, b"."].concat().into())
 }
 
 /// Returns the SHA-1 digest in lower-case hexadecimal digits.

@@ -11,12 +11,13 @@ use super::{
 };
 use crate::{lua::convert, lua::frame::Kind, lua::parent, lua::script::sha1_hex};
 
-/// Returns the library. Adds `pcall_list` to `internal`: `redis.pcall` for a table of arguments and their count.
+/// Returns the library. Adds `pcall_list` to `internal`: `redis.pcall` for a table of arguments and their count. A function that
+/// raises the error reply also passes the stack level of its caller.
 pub(super) fn library(lua: &Lua, internal: &Table, state: &Rc<ScriptState>) -> Result<Table> {
     let library = lua.create_table()?;
     let shared = Rc::clone(state);
     define(lua, &library, "call", move |arguments| {
-        match execute(arguments.values.iter().cloned().map(Ok)) {
+        match execute(arguments.values.iter().cloned().map(Ok), statement_line(arguments.lua, &shared, 1)) {
             Reply::Error(message) => Err(Error::external(String::from_utf8_lossy(&message).into_owned())),
             reply => convert::to_lua(arguments.lua, &reply, shared.protocol.get()),
         }
@@ -25,17 +26,15 @@ pub(super) fn library(lua: &Lua, internal: &Table, state: &Rc<ScriptState>) -> R
     define(lua, &library, "pcall", move |arguments| {
         convert::to_lua(
             arguments.lua,
-            &execute(arguments.values.iter().cloned().map(Ok)),
+            &execute(arguments.values.iter().cloned().map(Ok), None),
             shared.protocol.get(),
         )
     })?;
     let shared = Rc::clone(state);
-    let pcall_list = move |lua: &Lua, (list, count): (Table, usize)| {
-        convert::to_lua(
-            lua,
-            &execute((0..count).map(|index| list.raw_get(index + 1))),
-            shared.protocol.get(),
-        )
+    let pcall_list = move |lua: &Lua, (list, count, caller): (Table, usize, Option<usize>)| {
+        let line = caller.and_then(|level| statement_line(lua, &shared, level));
+        let reply = execute((0..count).map(|index| list.raw_get(index + 1)), line);
+        convert::to_lua(lua, &reply, shared.protocol.get())
     };
     internal.raw_set("pcall_list", lua.create_function(pcall_list)?)?;
     let shared = Rc::clone(state);
@@ -48,14 +47,26 @@ pub(super) fn library(lua: &Lua, internal: &Table, state: &Rc<ScriptState>) -> R
     Ok(library)
 }
 
-fn execute(arguments: impl ExactSizeIterator<Item = Result<Value>>) -> Reply {
+/// Returns the line that the function at a level of the stack is running, if that line discards the results of its calls.
+fn statement_line(lua: &Lua, state: &ScriptState, level: usize) -> Option<usize> {
+    let line = lua.inspect_stack(level, |frame| frame.current_line())??;
+    (!state.result_lines.borrow().as_ref()?.contains(&line)).then_some(line)
+}
+
+/// Returns nil for a statement without waiting. If its command fails, the member ends the script there.
+fn execute(arguments: impl ExactSizeIterator<Item = Result<Value>>, statement_line: Option<usize>) -> Reply {
     if arguments.len() == 0 {
         return Reply::error("ERR Please specify at least one argument for this redis lib call");
     }
-    let Some(command) = convert::to_command(arguments).unwrap_or_else(|error| parent::exit(&error)) else {
+    let Some(mut words) = convert::to_command(arguments).unwrap_or_else(|error| parent::exit(&error)) else {
         return Reply::error("ERR Lua redis lib command arguments must be strings or integers");
     };
-    parent::send(Kind::Call, &command);
+    if let Some(line) = statement_line {
+        words.push(Reply::count(line));
+        parent::send(Kind::Statement, &Reply::Array(words));
+        return Reply::Nil;
+    }
+    parent::send(Kind::Call, &Reply::Array(words));
     parent::receive().1
 }
 

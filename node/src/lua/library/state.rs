@@ -1,6 +1,10 @@
 //! The settings that last for one script.
 
-use std::{cell::Cell, rc::Rc};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    rc::Rc,
+};
 
 use kvfleet_redis::reply::Protocol;
 
@@ -12,6 +16,8 @@ pub(crate) struct ScriptState {
     /// `None` until the script seeds or uses the generator.
     pub(super) rng: Cell<Option<u64>>,
     pub(super) json: Rc<Cell<JsonSettings>>,
+    /// The lines on which `redis.call` waits for its reply. `None` stands for all.
+    pub(crate) result_lines: RefCell<Option<Rc<BTreeSet<usize>>>>,
 }
 
 impl ScriptState {
@@ -20,6 +26,7 @@ impl ScriptState {
             protocol: Cell::new(Protocol::Resp2),
             rng: Cell::default(),
             json: Rc::default(),
+            result_lines: RefCell::default(),
         }
     }
 

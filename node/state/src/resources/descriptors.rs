@@ -21,6 +21,8 @@ const MAX_FILES: u64 = 1_024;
 const MAX_DATA: u64 = 8_192;
 /// Connections to members of other shards.
 const MAX_RELAY: u64 = 1_280;
+/// Idle script processes, each with two pipes.
+const MAX_IDLE_SCRIPTS: u64 = 256;
 /// Files that are kept open to free their space in steps.
 const MAX_HELD_FILES: u64 = 8_192;
 /// Connections of each other port.
@@ -50,7 +52,9 @@ pub struct FdBudget {
     pub other: usize,
     /// Connections to members of other shards: the remainder after the ports, but at least a quarter of the reserve for files and peers.
     pub relay: usize,
-    /// Files that are kept open to free their space in steps: the remainder after `relay`, but at least an eighth of the same reserve.
+    /// Idle script processes. Their pipes get the remainder after `relay`, but at least an eighth of the same reserve.
+    pub idle_scripts: usize,
+    /// Files that are kept open to free their space in steps: the remainder after those, but at least another eighth.
     pub held_files: usize,
 }
 
@@ -70,7 +74,12 @@ impl FdBudget {
             data: count(data),
             other: count(other),
             relay: count(remainder.clamp(files / 4, MAX_RELAY)),
-            held_files: count(remainder.saturating_sub(MAX_RELAY).clamp(files / 8, MAX_HELD_FILES)),
+            idle_scripts: count((remainder.saturating_sub(MAX_RELAY) / 2).clamp(files / 16, MAX_IDLE_SCRIPTS)),
+            held_files: count(
+                remainder
+                    .saturating_sub(MAX_RELAY + 2 * MAX_IDLE_SCRIPTS)
+                    .clamp(files / 8, MAX_HELD_FILES),
+            ),
         }
     }
 
@@ -108,9 +117,19 @@ pub fn raise_limit() -> Result<FdBudget, TooFewDescriptors> {
         data,
         other,
         relay,
+        idle_scripts,
         held_files,
     } = budget;
-    tracing::info!(limit, store, data, other, relay, held_files, "file descriptors are shared out");
+    tracing::info!(
+        limit,
+        store,
+        data,
+        other,
+        relay,
+        idle_scripts,
+        held_files,
+        "file descriptors are shared out"
+    );
     Ok(budget)
 }
 
@@ -145,12 +164,16 @@ mod tests {
         }
         let large = FdBudget::for_limit(MAX_LIMIT);
         assert_eq!(
-            (large.store, large.data, large.other),
-            (900, 8_192, 256),
+            (large.store, large.data, large.other, large.idle_scripts),
+            (900, 8_192, 256, 256),
             "docs/operations/ports.md"
         );
         let small = FdBudget::for_limit(1_024);
-        assert_eq!((small.store, small.data, small.other), (128, 336, 48), "docs/operations/ports.md");
+        assert_eq!(
+            (small.store, small.data, small.other, small.idle_scripts),
+            (128, 336, 48, 10),
+            "docs/operations/ports.md"
+        );
     }
 
     #[test]

@@ -267,6 +267,7 @@ pub fn refusal(refusal: Refusal) -> Failure {
             let detail = format!("one write may change at most {limit} pages of large collections; change fewer elements at once");
             with_limit(Code::BatchTooLarge, limit, detail)
         }
+        Refusal::EntryFull => unexpected("a refusal that the leader handles"),
         Refusal::Account(_) => unexpected("a refusal of an account command"),
         Refusal::Transfer(_) => unexpected("a refusal of a transfer"),
         // Only admin commands get these refusals.

@@ -59,6 +59,8 @@ pub(super) struct Batch {
     victims: Victims,
     /// The cost of the current write so far.
     cost: WriteCost,
+    /// Bytes of list elements and idempotency records that the current entry has read.
+    entry_read_bytes: u64,
     /// The exemption of the current write.
     pub(super) exemption: Exemption,
     /// Those of the current command.
@@ -148,6 +150,7 @@ impl Batch {
             savepoints: Savepoints::default(),
             victims: Victims::default(),
             cost: WriteCost::default(),
+            entry_read_bytes: 0,
             exemption: Exemption::None,
             owner_changes: Vec::new(),
             lookup_key: Vec::with_capacity(64),

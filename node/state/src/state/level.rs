@@ -32,6 +32,8 @@ impl Level {
     pub const SEQUENCES: Level = Level(11);
     /// A condition can test the create revision.
     pub(super) const FENCED_WRITES: Level = Level(11);
+    /// The list bytes that one entry reads are bounded, so pops can share it.
+    pub const SHARED_POPS: Level = Level(11);
     /// A rebuild skips the revisions that the lost group may have used.
     pub(super) const REBUILD_GAP: Level = Level(11);
 

@@ -346,6 +346,7 @@ impl<S: Store> Machine<S> {
 /// Applies one command. Only the `first` of an entry counts expired records, up to the per-entry limit; the others just advance the clock.
 fn apply_one(batch: &mut Batch, proposal: Proposal, first: bool) -> Result<Response, StoreError> {
     let now_ms = if first {
+        batch.begin_entry();
         batch.advance(proposal.time_ms)?
     } else {
         batch.advance_clock(proposal.time_ms)

@@ -42,6 +42,8 @@ use super::{
 
 /// Maximum length of a counter in decimal, including the sign.
 const MAX_COUNTER_BYTES: u64 = 20;
+/// The assumed number of elements in a chunk of a list.
+const ELEMENTS_PER_ROW: u32 = 16;
 
 /// One operation of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -237,10 +239,11 @@ impl Operation {
         }
     }
 
-    /// Returns the number of records that the operation names: its key and its pages.
+    /// Estimates the rows that the operation touches: its key, and its pages or chunks.
     pub fn rows(&self) -> usize {
         match self.inner() {
             Operation::PutPaged(put) => 1 + put.pages.len(),
+            Operation::Pop(pop) => 1 + pop.count.min(Pop::MAX_COUNT).div_ceil(ELEMENTS_PER_ROW) as usize,
             _ => 1,
         }
     }
@@ -300,7 +303,12 @@ impl Operation {
         }
     }
 
-    /// Whether the operation may read or return far more than its own size, in which case its write shares no log entry.
+    /// Whether the operation is a push or a pop, which may read or return far more than its own size.
+    pub(super) fn edits_list(&self) -> bool {
+        matches!(self.inner(), Operation::Push(_) | Operation::Pop(_))
+    }
+
+    /// Whether the operation's write shares no log entry below the level `SHARED_POPS`, where nothing bounds what an entry reads.
     pub fn needs_own_entry(&self) -> bool {
         match self.inner() {
             Operation::Pop(_) => true,

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     fixtures::new_put,
     raft::{MemberChange, pipeline_depth::MAX_SMALL_IN_FLIGHT},
-    state::{Command, Condition, OpResponse, Operation, PutResult, Response, TenantId, Ttl},
+    state::{Command, Condition, Level, LevelSupport, ListEnd, OpResponse, Operation, Pop, Push, PutResult, Response, TenantId, Ttl},
 };
 
 /// A follower flushes each message before it responds, so one flush covers at most the messages in flight.
@@ -76,6 +76,68 @@ async fn exactly_one_concurrent_create_succeeds() {
     assert_eq!(created.count(), 1);
     let refused = responses.iter().filter(|response| matches!(response, Err(Response::Refused(_))));
     assert_eq!(refused.count(), 99);
+}
+
+/// Pops all elements of a list concurrently, checks that each is returned once, and returns the number of entries that this takes.
+async fn entries_to_drain(level: Level, elements: usize, element_bytes: usize) -> u64 {
+    let cluster = TestCluster::formed_with([LevelSupport {
+        highest: level,
+        hold: false,
+    }])
+    .await;
+    cluster
+        .wait_for(0, "at the level", |group| group.parts.core.views.latest().level() == level)
+        .await;
+    let group = cluster.group(0).clone();
+    let applied = || cluster.group(0).parts.core.views.latest().applied().unwrap().index;
+
+    let values: Vec<_> = (0..elements)
+        .map(|number| format!("\"{number:02}{}\"", "x".repeat(element_bytes)))
+        .collect();
+    let push = Operation::Push(Push {
+        key: "l".to_owned(),
+        values: format!("[{}]", values.join(",")).into(),
+        end: ListEnd::Tail,
+        ttl: Ttl::Default,
+        condition: Condition::None,
+    });
+    group.propose(Command::single(TenantId(1), push), deadline()).await.unwrap();
+    let before = applied();
+
+    let pop = Operation::Pop(Pop {
+        key: "l".to_owned(),
+        count: 1,
+        end: ListEnd::Head,
+        ttl: Ttl::Default,
+        condition: Condition::None,
+    });
+    let pops = vec![Command::single(TenantId(1), pop); elements];
+    let responses = tokio::spawn(async move { join_all(pops.into_iter().map(|pop| group.propose(pop, deadline()))).await });
+    let mut popped = Vec::new();
+    for response in responses.await.unwrap() {
+        match response.unwrap().into_single() {
+            Ok(OpResponse::List(list)) => popped.push(list.popped),
+            other => panic!("{other:?}"),
+        }
+    }
+    popped.sort();
+    assert!(popped == values, "each element is popped once");
+    applied() - before
+}
+
+/// Members of the previous release do not bound what an entry reads.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn pops_share_entries_only_from_their_level() {
+    let shared = entries_to_drain(Level::SHARED_POPS, 64, 100).await;
+    let separate = entries_to_drain(Level(10), 64, 100).await;
+    assert!(shared <= 8 && separate >= 64, "{shared} and {separate} entries");
+}
+
+/// Two of these pops fill an entry.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn pops_of_a_full_entry_are_proposed_again() {
+    let entries = entries_to_drain(Level::SHARED_POPS, 8, 600_000).await;
+    assert!(entries >= 4, "{entries} entries");
 }
 
 /// With one worker, all writes are queued before the proposer runs.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::forward_budget::payer;
-use crate::state::{Command, DecodeError, Operation, Proposal, TenantId, codec::entry};
+use crate::state::{Command, DecodeError, Level, Operation, Proposal, TenantId, codec::entry};
 
 /// Estimated time to log, replicate and apply one record, and one byte. A command costs the larger of the two totals.
 pub(crate) const RECORD_COST: Duration = Duration::from_micros(10);
@@ -29,9 +29,10 @@ pub(crate) struct PreparedCommand {
 /// The batching class of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// A write that reads or changes at most this many records. It may share an entry, whose work is bounded by the sum.
+    /// A write that reads or changes about this many records. It may share an entry, whose work is bounded by the sum.
     Bounded { records: usize },
-    /// A write that reads a lot, a range delete or a load. Its work is bounded only by its own limit, so it gets its own entry.
+    /// A write with an entry of its own. A load, a long write or a large pop is bounded only by its own limit. Range deletes alternate with
+    /// the entries that finish them, because few may be pending.
     Exclusive,
     /// Background work, which is bounded by rows, and configuration commands, which are rare.
     Other,
@@ -64,6 +65,27 @@ impl PreparedCommand {
         PreparedCommand { payer: None, ..self }
     }
 
+    /// Returns the command as the leader queues it at this feature level.
+    pub(super) fn at_level(&self, command: &Command, level: Level) -> Self {
+        let kind = match command {
+            Command::Write(write) if level < Level::SHARED_POPS && write.all_operations().any(Operation::needs_own_entry) => {
+                Kind::Exclusive
+            }
+            _ => self.kind,
+        };
+        PreparedCommand { kind, ..self.clone() }
+    }
+
+    /// Gives a write more room after its entry was full: first an entry with fewer writes, and then its own, which is never full.
+    pub(super) fn widen(&mut self) {
+        self.kind = match self.kind {
+            Kind::Bounded { records } if records < EXCLUSIVE_RECORDS => Kind::Bounded {
+                records: EXCLUSIVE_RECORDS,
+            },
+            _ => Kind::Exclusive,
+        };
+    }
+
     pub(crate) fn bytes(&self) -> &Bytes {
         &self.bytes
     }
@@ -84,7 +106,7 @@ impl PreparedCommand {
         self.kind != Kind::Other
     }
 
-    /// The maximum number of records that the command reads or changes, or `None` if it cannot share an entry.
+    /// The number of records that the command reads or changes, or `None` if it cannot share an entry.
     pub(crate) fn shared_records(&self) -> Option<usize> {
         match self.kind {
             Kind::Bounded { records } => Some(records),
@@ -105,7 +127,6 @@ pub(super) fn encode_batch<'p>(stamp_ms: u64, writes: impl ExactSizeIterator<Ite
 
 fn kind(command: &Command) -> Kind {
     match command {
-        Command::Write(write) if write.all_operations().any(Operation::needs_own_entry) => Kind::Exclusive,
         Command::Write(write) => Kind::Bounded {
             records: (write.checks.len() + write.all_operations().map(Operation::rows).sum::<usize>() + write.victims.len()).max(1),
         },

@@ -226,6 +226,18 @@ impl WriteRouter {
         if prepared.bytes().len() > MAX_COMMAND_BYTES {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
+
+        let mut prepared = prepared.at_level(command, self.core.views.peek().level());
+        loop {
+            match self.enqueue(&prepared, deadline).await {
+                ProposeAttempt::Done(Ok(Response::Refused(Refusal::EntryFull))) => prepared.widen(),
+                attempt => return attempt,
+            }
+        }
+    }
+
+    /// Queues a command for one entry, and waits for its result.
+    async fn enqueue(&self, prepared: &PreparedCommand, deadline: Instant) -> ProposeAttempt {
         let weight = prepared.payer().map_or(1, |tenant| self.core.views.peek().weight(tenant));
         let priority = self.priority(prepared);
         let queued_at = Instant::now();

@@ -123,6 +123,16 @@ async fn multi_operation_writes_share_an_entry_up_to_the_record_limit() {
     assert_eq!([(); 3].map(|()| take(&queue).len()), [3, 1, 1]);
 }
 
+#[test]
+fn third_attempt_after_full_entries_shares_no_entry() {
+    let mut write = put("k", 1);
+    let attempts = [(); 2].map(|()| {
+        write.widen();
+        write.shared_records()
+    });
+    assert_eq!(attempts, [Some(32), None]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn full_queue_of_large_writes_does_not_block_other_classes() {
     let queue = ProposalQueue::new();

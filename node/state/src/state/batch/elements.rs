@@ -30,8 +30,8 @@ impl Batch {
         let mut read = |index: u64| {
             let row = self.rows.get(Keyspace::Elements, &keys::elements(tenant, id, index))?;
             let row = row.ok_or_else(|| StoreError::damaged(Keyspace::Elements, "elements of a list are missing"))?;
-            self.touch(1, row.len() as u64);
-            self.cost.read_bytes += row.len() as u64;
+            self.touch(1, 0);
+            self.charge_read(row.len() as u64);
             Ok(row)
         };
         let mut edit = ListEditor::new(list, revision, &mut read);

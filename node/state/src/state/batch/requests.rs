@@ -27,7 +27,9 @@ impl Batch {
     /// Returns the row of an idempotency record, whether expired or not.
     pub(crate) fn request(&mut self, tenant: TenantId, id: u128) -> Result<Option<Bytes>, StoreError> {
         let row = self.rows.get(Keyspace::Requests, &keys::request(tenant, id))?;
-        self.touch(1, row.as_ref().map_or(0, |row| row.len() as u64));
+        let bytes = row.as_ref().map_or(0, |row| row.len() as u64);
+        self.touch(1, bytes);
+        self.entry_read_bytes += bytes;
         Ok(row)
     }
 

@@ -1,8 +1,8 @@
-//! Limits on the work of one write, however small its request. Every member does that work and holds the result in memory until the entry
-//! is applied, while later writes wait.
+//! Limits on the work of one write and of one entry, however small the requests. Every member does that work and holds the result in memory
+//! until the entry is applied, while later writes wait.
 
 use super::{Batch, WriteCost};
-use crate::state::entries::refusal::Refusal;
+use crate::state::{entries::refusal::Refusal, level::Level};
 
 /// Limit on header and value bytes written. It exceeds any request size, so only operations that rewrite existing data approach it.
 const MAX_WRITTEN_BYTES: u64 = 32 << 20;
@@ -12,12 +12,23 @@ const MAX_READ_BYTES: u64 = MAX_WRITTEN_BYTES;
 const MAX_POPPED_ELEMENTS: u64 = 10_000;
 /// Limit on the JSON text of popped elements, which the response carries. It exceeds the size of the largest list.
 const MAX_POPPED_BYTES: u64 = 16 << 20;
+/// An entry that has read this many bytes takes no further push or pop. The write that passes the limit is bounded by those above.
+const MAX_ENTRY_READ_BYTES: u64 = 1 << 20;
 
 impl Batch {
     /// Limit on eviction attempts per write. Repeated attempts on the same record all count.
     pub(crate) const MAX_VICTIMS: usize = 10_000;
     /// Limit on the pages of existing collections per write. Each costs a row read.
     pub(crate) const MAX_PAGES: usize = 10_000;
+
+    pub(crate) fn begin_entry(&mut self) {
+        self.entry_read_bytes = 0;
+    }
+
+    /// Whether the entry's remaining pushes and pops are refused. Never true for its first write.
+    pub(crate) fn is_entry_full(&self) -> bool {
+        self.entry_read_bytes >= MAX_ENTRY_READ_BYTES && self.tables.level >= Level::SHARED_POPS
+    }
 
     /// Resets the cost counters.
     pub(crate) fn begin_write(&mut self) {
@@ -31,6 +42,7 @@ impl Batch {
     pub(crate) fn charge_read(&mut self, bytes: u64) {
         self.touch(0, bytes);
         self.cost.read_bytes += bytes;
+        self.entry_read_bytes += bytes;
     }
 
     /// Checks that the write is within its limits. Call before each operation.

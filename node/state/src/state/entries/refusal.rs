@@ -153,6 +153,8 @@ pub enum Refusal {
     TooManyPages {
         limit: u64,
     },
+    /// The write pushes or pops, and earlier writes have read as much as their entry may. The leader proposes it again.
+    EntryFull,
 }
 
 impl Refusal {
@@ -209,6 +211,7 @@ choice!("refusal", Refusal {
     36 = TenantLocked,
     37 = SequenceOutdated { 1 = latest },
     38 = ResponseDropped,
+    39 = EntryFull,
 });
 
 /// An error that aborts a command.

@@ -181,6 +181,10 @@ impl Write {
     }
 
     pub(super) fn apply(mut self, batch: &mut Batch, now_ms: u64) -> Result<Response, ApplyError> {
+        if batch.is_entry_full() && self.all_operations().any(Operation::edits_list) {
+            return Err(Refusal::EntryFull.into());
+        }
+
         let tenant = batch.tables.write_target(self.tenant)?;
         checks::writable(tenant)?;
         let tenant = Arc::clone(tenant);

@@ -265,7 +265,6 @@ fn list_bytes_read_per_write_are_bounded() {
     let mib = 1 << 20;
     let pushes = |count| {
         let push = push("l", ListEnd::Head, &["y"]).single_operation().cloned().unwrap();
-        assert!(push.needs_own_entry(), "its cost must not delay other writes");
         Command::Write(Write::new(ACME, vec![push; count]))
     };
     let mut shard = TestShard::with_tenant(limits(|limits| {
@@ -289,4 +288,54 @@ fn list_bytes_read_per_write_are_bounded() {
     let mut batch = shard.new_batch();
     command::apply(pushes(20), &mut batch, START).unwrap();
     assert!(!batch.is_full());
+}
+
+/// Creates a shard at `level` whose list `l` has six elements. Three of them exceed what an entry may read.
+fn shard_with_large_elements(level: Level) -> TestShard {
+    let mut shard = TestShard::with_tenant(limits(|limits| limits.max_value_size = 8 << 20));
+    shard.run_all((2..=level.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run(push("l", ListEnd::Tail, &vec!["x".repeat(350_000); 6]));
+    shard
+}
+
+/// Applies the entries in one batch. Returns the positions of the writes whose entry was full.
+fn full_positions(shard: &mut TestShard, entries: Vec<Vec<Command>>) -> Vec<usize> {
+    let entries = entries.into_iter().map(|writes| {
+        shard.index += 1;
+        multi_write(shard.index, writes.into_iter().map(|write| (START, write)))
+    });
+    let entries = entries.collect();
+    let responses = shard.machine.apply(entries).unwrap().into_iter().enumerate();
+    responses
+        .filter_map(|(position, response)| (response == refused(Refusal::EntryFull)).then_some(position))
+        .collect()
+}
+
+#[test]
+fn full_entry_refuses_only_its_remaining_pushes_and_pops() {
+    for (level, refused, last) in [(Level(10), vec![], 1), (Level::SHARED_POPS, vec![3, 5], 350_000)] {
+        let mut shard = shard_with_large_elements(level);
+        let mut first = vec![pop("l", ListEnd::Head, 1); 4];
+        first.extend([put("k", "v"), push("l", ListEnd::Tail, &["y"])]);
+        let second = vec![put("k", "v"), pop("l", ListEnd::Head, 1)];
+        assert_eq!(full_positions(&mut shard, vec![first, second]), refused, "level {level}");
+        let (left, popped) = list_result(&shard.run(pop("l", ListEnd::Tail, 1)));
+        assert_eq!((left, popped.trim_matches('"').len()), (1, last), "level {level}");
+    }
+}
+
+/// A retry reads no element, but its stored response is as large.
+#[test]
+fn stored_responses_fill_an_entry() {
+    let mut shard = shard_with_large_elements(Level::SHARED_POPS);
+    let request = RequestId {
+        key: 2,
+        content: 7,
+        returns_record: false,
+        sequence: 1,
+    };
+    let pop = pop("l", ListEnd::Head, 1).single_operation().cloned().unwrap();
+    let retry = Command::Write(Write::single(ACME, pop).with_request(Some(request)));
+    shard.run(retry.clone());
+    assert_eq!(full_positions(&mut shard, vec![vec![retry; 5]]), [3, 4]);
 }

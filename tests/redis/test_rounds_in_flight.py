@@ -15,8 +15,8 @@ from harness.redis_wire import Wire, kinds
 
 
 @contextlib.contextmanager
-def without_commits(group: RedisGroup) -> Iterator[None]:
-    processes = [member.process for member in group.followers()]
+def paused(members: list[Kvnode]) -> Iterator[None]:
+    processes = [member.process for member in members]
     try:
         for process in processes:
             process.send_signal(signal.SIGSTOP)
@@ -36,6 +36,22 @@ def connect(tenant: Tenant, leader: Kvnode, count: int) -> list[Wire]:
     return [Wire(tenant.through(leader)) for _ in range(count)]
 
 
+def test_commands_that_arrive_together_share_a_round(group: RedisGroup, tenant: Tenant) -> None:
+    leader = group.leader()
+    wires = connect(tenant, leader, 16)
+
+    def revision_after_burst() -> int:
+        with paused([leader]):
+            for wire in wires:
+                wire.send("SET key value")
+        assert [wire.read() for wire in wires] == ["+OK"] * len(wires)
+        return int(group.request("GET", "keys/key", tenant.name, leader).headers["ETag"].strip('"'))
+
+    # A round writes the key once, so it takes one revision.
+    first, *later = [revision_after_burst() for _ in range(21)]
+    assert later[-1] - first <= 4 * len(later), (first, later)
+
+
 def test_a_round_that_loses_against_rest_is_seen_by_no_later_round(group: RedisGroup, tenant: Tenant) -> None:
     leader = group.leader()
     counter, other, copier = connect(tenant, leader, 3)
@@ -43,7 +59,7 @@ def test_a_round_that_loses_against_rest_is_seen_by_no_later_round(group: RedisG
     before = log_bytes(group, leader)
 
     with ThreadPoolExecutor() as threads:
-        with without_commits(group):
+        with paused(group.followers()):
             put = threads.submit(group.request, "PUT", "keys/hits", tenant.name, leader, {"Content-Type": "text/plain"}, content="100")
             wait_for("the put in the log", lambda: log_bytes(group, leader) > before)
             counter.send("INCR hits")
@@ -67,7 +83,7 @@ def test_a_quota_fails_only_the_rounds_that_exceed_it(group: RedisGroup, tenant:
     neighbours = connect(tenant, leader, 12)
     assert wires[0]("SET kept 0") == "+OK"
 
-    with without_commits(group):
+    with paused(group.followers()):
         for number, (wire, neighbour) in enumerate(zip(wires, neighbours, strict=True)):
             wire.send(f"SET key-{number} {number}", "INCR kept")
             neighbour.send(f"SET key-{number} neighbour")
@@ -101,7 +117,7 @@ def test_rounds_in_flight_on_a_lost_leader_are_applied_at_most_once(tmp_path: Pa
         leader = group.leader()
         wires = connect(tenant, leader, 8)
 
-        with without_commits(group):
+        with paused(group.followers()):
             for number, wire in enumerate(wires):
                 wire.send(f"INCR key-{number % 6}")
                 log_bytes(group, leader)

@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use kvfleet_api::{Code, Problem};
 use kvfleet_node_core::protocol::problem::Failure;
 use kvfleet_redis::escape::record_key;
-use tokio::time::Instant;
+use tokio::{sync::mpsc, time::Instant};
 
 use super::blocked::{BlockedPops, Ticket};
 use crate::redis::job::{Call, Job, Queued, Unit};
@@ -44,13 +44,18 @@ pub(crate) fn next_keys<'a>(jobs: impl Iterator<Item = &'a Job>) -> impl Iterato
 }
 
 impl Backlog {
-    /// Returns a job if there is work for a round.
-    pub(crate) fn runnable(&self) -> Option<&Queued> {
-        self.queue.front().or_else(|| self.blocked.first_if_ready())
+    /// Queues the jobs that have arrived.
+    pub(crate) fn receive(&mut self, inbox: &mut mpsc::UnboundedReceiver<Queued>) {
+        self.queue.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
+    }
+
+    /// Whether there is work for a round.
+    pub(crate) fn is_runnable(&self) -> bool {
+        !self.queue.is_empty() || self.has_ready_pops()
     }
 
     pub(crate) fn has_ready_pops(&self) -> bool {
-        self.blocked.first_if_ready().is_some()
+        self.blocked.ready.first().is_some() && self.blocked.count() > 0
     }
 
     pub(crate) fn may_write(&self, max_units: usize) -> bool {

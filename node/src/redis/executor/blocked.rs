@@ -71,11 +71,6 @@ impl BlockedPops {
         self.pops.len()
     }
 
-    /// Returns the oldest job, if a round may be able to serve any.
-    pub(crate) fn first_if_ready(&self) -> Option<&Queued> {
-        self.ready.first().and(self.pops.values().next()).map(|pop| &pop.queued)
-    }
-
     pub(crate) fn keys(&self) -> Vec<String> {
         self.by_key.keys().cloned().collect()
     }

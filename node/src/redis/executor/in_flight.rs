@@ -12,7 +12,7 @@ use super::{overlay::Overlay, round::Round};
 use crate::redis::job::Queued;
 
 /// Below this many units in flight, a round of any size may start. Under a higher load, larger rounds save more time than earlier ones.
-const FEW_UNITS: usize = 16;
+pub(crate) const FEW_UNITS: usize = 16;
 /// Limit on the memory of one round in flight. No further round starts while all have this much together.
 pub(crate) const MAX_BYTES: u64 = 128 << 10;
 
@@ -41,6 +41,10 @@ pub(crate) struct EndedRound {
 impl InFlightRounds {
     pub(crate) fn is_empty(&self) -> bool {
         self.rounds.is_empty()
+    }
+
+    pub(crate) fn jobs(&self) -> usize {
+        self.rounds.iter().map(|(in_flight, _)| in_flight.jobs.len()).sum()
     }
 
     /// The number of queued jobs that another round needs. `None` if it must wait for a round to end.

@@ -29,11 +29,10 @@ use super::{
     backlog::{Backlog, next_keys},
     decision::{Basis, Step, next_step},
     flush::flush,
-    in_flight::InFlightRounds,
+    in_flight::{FEW_UNITS, InFlightRounds},
     notifier::Notifier,
     overlay::{Place, can_be_awaited, type_of},
     retry::{Ended, Retry},
-    rewrites::Rewrites,
     round::{Round, RoundLimits, Spoiled},
     shared::{ClosedGate, TenantShared},
     state::{TenantState, on_thread},
@@ -48,7 +47,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A pop whose list has an element may wait this much longer than its timeout for a round to serve it.
 const READY_GRACE: Duration = Duration::from_secs(1);
 const MEMORY_RETRY_DELAY: Duration = Duration::from_millis(2);
-/// Interval at which decoded collections are dropped, so that their memory is divided among tenants again.
+/// Interval at which cached values are dropped, so that their memory is divided among tenants again.
 const TRIM_INTERVAL: Duration = Duration::from_secs(30);
 /// Scripts and cursors outlive a tenant's last command and connection by this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -64,7 +63,6 @@ pub(crate) struct Executor {
     in_flight: InFlightRounds,
     /// Set while a push is committed but its blocked pops are not served yet, which no read may see.
     unserved_push: Option<ClosedGate>,
-    rewrites: Rewrites,
     retry: Retry,
     /// Counts down from [`THREAD_ROUNDS`].
     thread_rounds: u32,
@@ -82,7 +80,6 @@ impl Executor {
             backlog: Backlog::default(),
             in_flight: InFlightRounds::default(),
             unserved_push: None,
-            rewrites: Rewrites::default(),
             retry: Retry::new(),
         }
     }
@@ -91,6 +88,8 @@ impl Executor {
     pub(crate) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Queued>, on_idle: impl Fn()) {
         let mut poll_at = Instant::now();
         let mut last_round = Instant::now();
+        // Whether the tenant's jobs have overlapped in the last round, so that more are likely to follow the next one.
+        let mut is_concurrent = false;
         let mut trim = tokio::time::interval_at(Instant::now() + TRIM_INTERVAL, TRIM_INTERVAL);
         loop {
             let may_run = self.may_run();
@@ -99,7 +98,7 @@ impl Executor {
                 biased;
                 oldest = self.in_flight.next() => self.conclude_finished(oldest).await,
                 _ = trim.tick() => {
-                    self.state.collections.lock().clear();
+                    self.state.values.lock().clear();
                     self.state.watches.lock().prune();
                     self.shared.channels.task_results.lock().prune();
                     if last_round.elapsed() >= IDLE_TIMEOUT {
@@ -112,28 +111,38 @@ impl Executor {
                     // Polling takes at most a tenth of the time, however many keys there are.
                     poll_at = Instant::now() + POLL_INTERVAL.max(9 * started.elapsed()).min(20 * POLL_INTERVAL);
                 }
-                () = std::future::ready(()), if may_run && self.backlog.runnable().is_some() => {}
-                received = inbox.recv(), if awaits_jobs => match received {
-                    Some(queued) => self.backlog.queue.push_back(queued),
-                    None => break,
-                },
+                () = std::future::ready(()), if may_run && self.backlog.is_runnable() => {}
+                received = inbox.recv(), if awaits_jobs => {
+                    let Some(queued) = received else { break };
+                    let is_small = queued.job.units.len() < FEW_UNITS;
+                    self.backlog.queue.push_back(queued);
+                    // Tokio runs this task right after the session that woke it, ahead of the other sessions that have input. Without
+                    // a yield, each of them would get a round of its own.
+                    if is_concurrent && is_small {
+                        tokio::task::yield_now().await;
+                    }
+                }
                 () = self.notifier.pending() => {}
             }
             self.notifier.send_pending().await;
-            self.backlog.queue.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
+            self.backlog.receive(&mut inbox);
             let timeout = Duration::from_millis(self.app.latest_view().settings().request_timeout_ms);
             self.backlog.drop_late_jobs(timeout);
             self.shared.blocked_pops.store(self.backlog.blocked.count(), Relaxed);
-            if self.may_run()
-                && let Some(first) = self.backlog.runnable()
-            {
-                let mut work = self.app.begin_work(&first.job.principal());
-                let result = work.run(pin!(self.run_next())).await;
+            if self.may_run() && self.backlog.is_runnable() {
+                let mut work = self.app.begin_tenant_work(self.tenant);
+                let run = async {
+                    // A heavy tenant has waited at the scheduler's gate, behind its own sessions.
+                    self.backlog.receive(&mut inbox);
+                    if self.may_run() { self.run_next().await } else { Ok(()) }
+                };
+                let result = work.run(pin!(run)).await;
                 self.shared.channels.end_round();
                 if let Err(Failure(problem)) = result {
                     self.backlog.fail_all(&problem.into());
                 }
                 last_round = Instant::now();
+                is_concurrent = self.in_flight.jobs() > 1;
             }
             if !self.backlog.has_ready_pops() {
                 self.unserved_push = None;

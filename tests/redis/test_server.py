@@ -26,6 +26,16 @@ def test_info_counts_keys_clients_and_commands(tenant):
     assert {name: counts["keys"] for name, counts in client.info("keyspace").items()} == {"db0": 1203, "db2": 3200}
 
 
+def test_info_follows_a_database_that_was_large_and_alone(tenant):
+    def keys():
+        return {name: counts["keys"] for name, counts in client.info("keyspace").items()}
+
+    client, other = tenant.client(db=1), tenant.client()
+    assert client.mset(dict.fromkeys(range(1200), 1)) and keys() == {"db1": 1200}
+    assert client.delete(0) and keys() == {"db1": 1199}
+    assert other.set("a", 1) and keys() == {"db0": 1, "db1": 1199}
+
+
 def test_info_of_two_large_databases_has_the_exact_sum(tenant):
     # Together they exceed the keys that one INFO reads.
     for database in (0, 1):

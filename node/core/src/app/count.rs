@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{
     action::{Action, Keys, Verb},
+    blocking::blocking,
     principal::Principal,
     read::{PageLimits, ReadInfo, ReadOptions},
     service::App,
@@ -50,6 +51,14 @@ impl App {
         let action = Action::new(tenant, verb, Keys::Range(range), COUNT_PAGE.memory);
         let (admission, point) = self.multi_read_point(principal, &action, options, deadline).await?;
 
+        if has_all_keys(range) {
+            let id = admission.tenant().id;
+            let ReadPoint { view, now_ms, .. } = point.clone();
+            if let Some(count) = blocking(&self.pools.scans, id, deadline, move || view.record_count(id, now_ms)).await? {
+                return Ok((count, ReadInfo::new(&point, id)));
+            }
+        }
+
         let mut count = 0;
         let mut rest = range.clone();
         loop {
@@ -64,6 +73,11 @@ impl App {
             }
         }
     }
+}
+
+fn has_all_keys(range: &ScanRange) -> bool {
+    let bounds = [&range.start, &range.end, &range.start_after, &range.skip_prefix];
+    range.prefix.as_deref().is_none_or(str::is_empty) && bounds.into_iter().all(Option::is_none)
 }
 
 fn explain_deadline(failure: Failure) -> Failure {

@@ -7,7 +7,7 @@ use kvfleet_redis::escape::{DATABASES, record_prefix};
 
 use crate::redis::executor::overlay::{
     Overlay,
-    scan::{database_of, page},
+    scan::{database_of, page, skip_other_databases},
 };
 
 /// Limit on the pages of keys that one INFO reads, after the first of each database.
@@ -49,8 +49,15 @@ impl KeyCounts {
             }
             Ok::<_, Failure>(count)
         };
-        let mut counts = (0..DATABASES).map(first_page).collect::<Result<Vec<_>, _>>()?;
-        self.scan_large(counts.extract_if(.., |count| count.next.is_some()).collect(), overlay)?;
+        let is_known = match self.large.as_slice() {
+            [only] => self.is_recent() && overlay.count_by_usage(only.database)?.is_some(),
+            _ => false,
+        };
+        let mut counts = Vec::new();
+        if !is_known {
+            counts = (0..DATABASES).map(first_page).collect::<Result<_, _>>()?;
+            self.scan_large(counts.extract_if(.., |count| count.next.is_some()).collect(), overlay)?;
+        }
         counts.extend(self.large.iter().cloned());
         counts.sort_by_key(|count| count.database);
         let total = overlay.view.used(overlay.tenant.id, overlay.now_ms)?.keys;
@@ -70,10 +77,14 @@ impl KeyCounts {
         Ok(counts.iter().filter_map(field).collect())
     }
 
+    fn is_recent(&self) -> bool {
+        self.scanned_at.is_some_and(|at| at.elapsed() < REUSE_TIME)
+    }
+
     /// Reads the databases in turn, unless the same ones were read recently.
     fn scan_large(&mut self, mut large: Vec<KeyCount>, overlay: &Overlay) -> Result<(), Failure> {
         let database = |count: &KeyCount| count.database;
-        if self.scanned_at.is_some_and(|at| at.elapsed() < REUSE_TIME) && large.iter().map(database).eq(self.large.iter().map(database)) {
+        if self.is_recent() && large.iter().map(database).eq(self.large.iter().map(database)) {
             return Ok(());
         }
         for _ in 0..MAX_PAGES {
@@ -98,14 +109,7 @@ impl KeyCount {
         self.keys += own.filter(|(_, value_type)| value_type.is_some()).count() as u64;
         self.expiring += page.expiring.get(usize::from(self.database)).unwrap_or(&0);
         self.expiry_sum += page.expiry_sums.get(usize::from(self.database)).unwrap_or(&0);
-        // The other databases lie within the range of database 0.
-        self.next = page.next.map(|last| {
-            if database_of(&last) == self.database {
-                last
-            } else {
-                format!("{}{}", record_prefix(DATABASES - 1, b""), char::MAX).max(last)
-            }
-        });
+        self.next = page.next.map(|last| skip_other_databases(self.database, last));
         Ok(())
     }
 }

@@ -85,9 +85,9 @@ pub struct QuotaUsage {
     /// Rows counted as expired.
     pub(crate) expired: u64,
     /// Whether more rows may have expired than are counted.
-    pub has_uncounted: bool,
+    pub(crate) has_uncounted: bool,
     /// Whether the usage includes records that a range delete hides.
-    pub has_hidden: bool,
+    pub(crate) has_hidden: bool,
 }
 
 impl QuotaUsage {

@@ -79,6 +79,13 @@ impl View {
         Ok(usage)
     }
 
+    /// Returns the number of a tenant's visible records from its usage, or `None` if only a scan can tell. Blocks like
+    /// [`View::quota_usage_at`].
+    pub fn record_count(&self, tenant: TenantId, now_ms: u64) -> Result<Option<u64>, StoreError> {
+        let usage = self.quota_usage_at(tenant, self.effective_time(now_ms))?;
+        Ok((!usage.has_hidden && !usage.has_uncounted).then_some(usage.keys))
+    }
+
     /// Returns a tenant's quota usage as counted so far. The keys may include records that expired very recently or in a large burst. No
     /// I/O.
     pub(crate) fn quota_usage(&self, tenant: TenantId) -> QuotaUsage {

@@ -28,7 +28,9 @@ class Load:
     def __init__(self, server, cell, side):
         self.server, self.cell, self.row, self.side = server, cell, cell.row, side
         self.common = {"n": cell.size, "value": value(cell.size), "text": LETTERS[:92]}
-        self.clients = [self.client(number) for number in range(max(cell.clients, cell.tenants))]
+        # A row with few waves does not reach every tenant.
+        tenants = min(cell.tenants, (self.row.waves + 1) * cell.clients) if self.row.waves else cell.tenants
+        self.clients = [self.client(number) for number in range(max(cell.clients, tenants))]
         self.turns = itertools.cycle(self.clients)
         self.before, self.steps, self.after = map(self.templates, (self.row.before, self.row.steps, self.row.after))
         self.listeners = select.poll()

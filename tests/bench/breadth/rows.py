@@ -86,7 +86,7 @@ WHOLE_TENANT = [
     plugin("mget <<k/$j >>", f"{CLI} MGET <<k/$j >>", data=[RECORDS]),
     plugin(SYNC, f"kubectl-kv {SYNC}", data=[RECORDS], before=[EMPTY_TARGET]),
     plugin(COMPARE, f"kubectl-kv {COMPARE}", data=[RECORDS, f"kubectl-kv {SYNC}"]),
-    plugin(f"import -\n{LINES}", f"{CLI} {MSET}"),
+    plugin(f"import - --on-conflict overwrite\n{LINES}", f"{CLI} {MSET}"),
     plugin('batch -\n{"ops":' + PUTS + "}", f"{CLI} {MSET}"),
     plugin("del --prefix batch/$c/ --yes", f"{CLI} {DELETE_RANGE[1]}", before=[MSET]),
 ]

@@ -215,8 +215,7 @@ pub struct MemberReport {
     /// The lifecycle state.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub state: MemberState,
-    /// The reason for a quarantine. In other states, it is absent, [`MemberReport::MEMORY_LIMIT_LOWERED`] or
-    /// [`MemberReport::COLLECTIONS_REWRITTEN`].
+    /// The reason for a quarantine. In other states, it is absent or [`MemberReport::MEMORY_LIMIT_LOWERED`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The Raft role. `None` while the member is blank.
@@ -271,23 +270,10 @@ impl MemberReport {
     pub const MAX_SILENCE_MS: u64 = 2_000;
     /// The `reason` of a member that needs a restart, because its block cache does not fit its memory limit any more.
     pub const MEMORY_LIMIT_LOWERED: &str = "MemoryLimitLowered";
-    /// The `reason` of a member whose Redis port has recently rewritten a large collection for each of many changes.
-    pub const COLLECTIONS_REWRITTEN: &str = "CollectionsRewritten";
 
     /// Whether the leader that has sent this report is in contact with `member`, or is that member.
     pub fn hears(&self, member: &MemberInfo) -> bool {
         member.id == self.id || member.heard_ms.is_some_and(|age| age <= Self::MAX_SILENCE_MS)
-    }
-
-    /// Describes [`MemberReport::COLLECTIONS_REWRITTEN`], if that is the reason.
-    pub fn rewrite_warning(&self) -> Option<String> {
-        (self.reason.as_deref() == Some(Self::COLLECTIONS_REWRITTEN)).then(|| {
-            let name = &self.name;
-            format!(
-                "each change rewrites a large collection on {name}, whose log names the tenant; if no program needs such values in the \
-                 change feed, set spec.redis.pageAbove, or --redis-page-above, to 16Ki"
-            )
-        })
     }
 
     /// Whether the member works, but asks for a restart.

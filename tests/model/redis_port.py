@@ -105,13 +105,14 @@ class RedisWriter:
         return int(time.time()) * 1000 + self.rng.randrange(10**7, 10**10)
 
     def modify(self, key, new, removed_range=0):
-        """Keeps the expiry, the metadata and a media type that fits. A paged collection stays paged, unless it is rebuilt."""
+        """Keeps the expiry, the metadata and a media type that fits. A paged list or stream stays paged, unless it is rebuilt."""
         old = self.store.records.get(key)
         if type_of(old) and old.content_type and (old.kind == new.kind or (old.kind, new.kind) == ("bytes", "string")):
             new = replace(new, kind=old.kind, content_type=old.content_type)
         if threshold := PAGED_ABOVE.get(type_of(new)):
             is_rebuilt = removed_range >= REBUILD_FROM and len(decode(new)) < removed_range
-            new = replace(new, is_paged=len(new.body) > threshold or bool(type_of(old) and old.is_paged and not is_rebuilt))
+            keeps_pages = type_of(old) in ("list", "stream") and old.is_paged and not is_rebuilt
+            new = replace(new, is_paged=len(new.body) > threshold or keeps_pages)
         self.store.put(key, replace(new, expiry=old.expiry, meta=old.meta) if type_of(old) else new)
 
     def refused(self, message, *line):

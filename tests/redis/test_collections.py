@@ -30,11 +30,11 @@ def test_queue_beyond_the_value_size_is_drained_by_both_ports(group, tenant):
 
 
 @pytest.mark.parametrize(("fixture", "threshold"), [("paging", 16 << 10), ("group", 1 << 20)])
-def test_hash_is_paged_one_byte_above_the_threshold(request, fixture, threshold):
+def test_hash_is_scanned_in_parts_one_byte_above_the_threshold(request, fixture, threshold):
     group = request.getfixturevalue(fixture)
     tenant = group.new_tenant()
     client = tenant.client()
-    for size, fields_per_scan in [(threshold, 2), (threshold + 1, 1), (100, 1)]:
+    for size, fields_per_scan in [(threshold, 2), (threshold + 1, 1), (100, 2)]:
         value = "v" * (size - len('{"a":"","b":""}'))
         client.hset("hash", mapping={"a": value, "b": ""})
         assert len(client.hscan("hash", count=1)[1]) == fields_per_scan
@@ -146,12 +146,3 @@ def test_blocked_pops_of_sorted_sets_and_lists_wait_for_their_own_type(paging):
     assert waiting[3].read() == [b"k", b"c", b"3"]
     client.rpush("k", "d")
     assert waiting[0].read() == [b"k", b"d"]
-
-
-def test_rewrites_below_a_fixed_threshold_are_reported(tmp_path):
-    with RedisGroup(tmp_path, size=1, flags=["--redis-page-above=1Mi"]) as group:
-        wire = Wire(group.new_tenant())
-        wire("HSET", "hash", "large", "v" * 70_000)
-        assert [wire("HINCRBY hash n 1") for _ in range(100)][-1] == ":100"
-        wait_for("the warning", lambda: "spec.redis.pageAbove" in group.members[0].log_tail())
-        assert group.admin("GET", "members").json()["reason"] == "CollectionsRewritten"

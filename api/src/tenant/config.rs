@@ -64,7 +64,7 @@ pub enum DeleteMode {
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
 pub struct TenantOptions {
-    /// Whether `maxValueSize` is a default that the Redis port has raised. A hash, set or sorted set is then still paged above 1 MiB.
+    /// Whether `maxValueSize` is a default that the Redis port has raised. A collection is then still scanned in parts above 1 MiB.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub raised_value_size: bool,
     /// The consistency level of a read that names none, on both ports.

@@ -17,10 +17,10 @@ pub struct Redis {
     /// Whether Redis clients may run Lua scripts, which most libraries for locks and rate limits need. Default true.
     pub scripts: bool,
 
-    /// A fixed size above which a hash, set or sorted set is stored in pages, from 1 to 8Mi. By default, the members decide for each tenant.
+    /// The size above which a hash, set or sorted set is stored in pages, from 1 to 8Mi. Default 8Ki.
     ///
-    /// A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value, and HSCAN, SSCAN
-    /// and ZSCAN return it in parts.
+    /// A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value. If this field is
+    /// set, HSCAN, SSCAN and ZSCAN return every paged collection in parts.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("redis.pageAbove", "1", "8Mi")))]
     pub page_above: Option<Quantity>,

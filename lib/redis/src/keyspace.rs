@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::collection::Collection;
 use crate::event::Class;
 use crate::pubsub::TopicKind;
 use crate::value::{Type, Value};
@@ -13,6 +14,15 @@ pub struct KeyInfo {
     pub value_type: Type,
     /// Unix milliseconds.
     pub expires_at_ms: Option<u64>,
+}
+
+/// The stored size of a key.
+#[derive(Clone, Copy)]
+pub struct Footprint {
+    /// A collection counts as its JSON text.
+    pub value_bytes: u64,
+    /// The name and the metadata.
+    pub other_bytes: u64,
 }
 
 /// The expiry of a key whose value is replaced.
@@ -57,11 +67,14 @@ pub trait Keyspace {
 
     fn info(&mut self, key: &[u8]) -> Result<Option<KeyInfo>, Error>;
 
-    /// Returns the type of a key, and the bytes of its name, value and metadata. Does not read the value.
-    fn footprint(&mut self, key: &[u8]) -> Result<Option<(Type, u64)>, Error>;
+    /// Does not read the value.
+    fn footprint(&mut self, key: &[u8]) -> Result<Option<Footprint>, Error>;
 
     /// Fails with `WRONGTYPE` if the record is malformed.
     fn get(&mut self, key: &[u8]) -> Result<Option<&Value>, Error>;
+
+    /// Asks to keep the string of a key that the command has read in memory, for later rounds.
+    fn cache(&mut self, key: &[u8]);
 
     /// Marks an existing collection as changed, so call it only for a change. A collection that is left empty is deleted,
     /// unless it is a stream.
@@ -87,8 +100,8 @@ pub trait Keyspace {
     /// Returns the next cursor, or 0 at the end, and about `count` keys that match the glob `pattern`. Without a count it returns all.
     fn scan(&mut self, cursor: u64, pattern: &[u8], count: Option<usize>) -> Result<(u64, Vec<(Bytes, Type)>), Error>;
 
-    /// Whether a collection that [`Keyspace::get`] has returned is paged only to make its changes cheaper. It must behave like a flat one.
-    fn is_paged_early(&self, key: &[u8]) -> bool;
+    /// Whether a scan returns the collection in one reply, and a removal takes one write, even if the collection is paged.
+    fn is_handled_whole(&self, collection: &Collection) -> bool;
 
     /// Returns the position that a cursor of [`Keyspace::open_cursor`] stands for.
     fn resume_cursor(&mut self, cursor: u64) -> Result<Bytes, Error>;

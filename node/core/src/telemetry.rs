@@ -3,5 +3,4 @@
 pub mod health;
 pub mod metrics;
 pub mod otlp;
-pub mod rewrites;
 pub mod signals;

@@ -16,7 +16,6 @@ pub(super) mod overlay;
 pub(super) mod reads;
 pub(super) mod replication;
 mod retry;
-mod rewrites;
 mod round;
 pub(super) mod shared;
 pub(super) mod state;

@@ -61,7 +61,7 @@ pub use operation::{
     Update,
     checks::{Condition, Ttl},
 };
-pub use paging::{MAX_FLAT_ELEMENTS, PagingEvent};
+pub use paging::PagingEvent;
 pub use publisher::{KeyChange, KeyWatch, PrefixChange, Stopped, TenantWatch, TrackedTenant, Views, WrittenKey};
 pub use rows::usage::encode_usage;
 pub use rows::{

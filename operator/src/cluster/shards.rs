@@ -2,15 +2,12 @@
 //!
 //! The steps treat each shard as if it were the only one. Cluster-wide objects are handled with shard 0.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
 
 use futures::future::join_all;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::{Api, ResourceExt, runtime::events::EventType};
-use kvfleet_api::admin::{LEVEL_FLOOR, MemberReport};
+use kube::{Api, ResourceExt};
+use kvfleet_api::admin::LEVEL_FLOOR;
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     cluster::Formation,
@@ -42,8 +39,6 @@ use crate::{
     runtime::{context::Context, key::key},
 };
 
-const WARNING_INTERVAL: Duration = Duration::from_secs(600);
-
 /// The state of all shards that is kept between reconciles.
 #[derive(Default)]
 pub struct Shards {
@@ -52,8 +47,6 @@ pub struct Shards {
     /// Indexed by shard.
     pub states: Vec<ReconcileState>,
     pub(super) moves: Moves,
-    /// The time of the last event about rewritten collections.
-    warned_at: Option<Instant>,
 }
 
 /// The result of reconciling one shard.
@@ -152,21 +145,8 @@ impl Shards {
             Box::pin(self.moves.execute(context, job, cluster, poll, &observed)).await;
         }
         events::publish(context, cluster, &before, &status).await;
-        Box::pin(self.warn_of_rewrites(context, cluster, &observed)).await;
         Box::pin(removal::delete_claims(context, cluster, &claims, count)).await?;
         Ok(results)
-    }
-
-    async fn warn_of_rewrites(&mut self, context: &Context, cluster: &KvCluster, shards: &[&Observed]) {
-        let mut members = shards.iter().flat_map(|shard| &shard.members);
-        if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
-            && let Some(note) = members.find_map(|member| member.report.as_ref()?.rewrite_warning())
-        {
-            self.warned_at = Some(Instant::now());
-            context
-                .event(cluster, EventType::Warning, MemberReport::COLLECTIONS_REWRITTEN, "Observe", note)
-                .await;
-        }
     }
 
     /// Fetches all shards concurrently, so that unresponsive members cost only one timeout.

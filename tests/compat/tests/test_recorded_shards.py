@@ -11,6 +11,7 @@ from compat.recording import as_recorded
 from compat.sharded_cluster import Cluster, contents, count_once
 from harness.programs import RELEASES, built
 from harness.redis_wire import Wire, kinds
+from moves.paged import entries
 
 # Earlier releases have neither.
 pytestmark = pytest.mark.parametrize("release", [version for version in RELEASES if version not in ("0.1.0", "0.2.0", "0.3.0")])
@@ -59,7 +60,7 @@ def change_large_collections(tenant, new=b"\xff\x00new"):
 def test_stored_redis_data_is_unchanged_and_writable(stored):
     tenant = stored.recorded_tenant("redis")
     assert_contents(tenant, stored.recorded)
-    # This element takes each collection above 1 MiB, so that it is paged.
+    # This element takes each collection above 1 MiB, so that it is paged at any feature level.
     expected = change_large_collections(tenant, b"\xff\x00new" * 1000)
     stored[0].member().kill()
     stored[0].resume(*stored[0].members)
@@ -92,7 +93,12 @@ def test_restored_redis_data_is_unchanged_and_writable(unpack, tmp_path, reposit
     recorded = unpack("shards-backup")["points"][point]
     with Cluster(built("kvnode"), tmp_path, count=1) as cluster:
         cluster.kvbackup("restore", "--shards=1", f"--repository={repository}", "--identity=identity.txt", f"--time={recorded['time']}")
-        assert_contents(cluster.new_tenant(name="moved"), recorded)
+        moved = cluster.new_tenant(name="moved")
+        assert_contents(moved, recorded)
+        # Each release has stored this hash of 75 KiB flat.
+        assert Wire(moved)("HSET large:hash new value") == ":1"
+        assert "large:hash" in [line["key"] for line in entries(cluster[0], moved) if "paged" in line]
+
         tenant = cluster.new_tenant(name="redis")
         assert_contents(tenant, recorded)
         expected = change_large_collections(tenant)

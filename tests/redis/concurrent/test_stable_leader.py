@@ -15,7 +15,7 @@ from .workloads import WORKLOADS
 def routes(request, tmp_path_factory):
     if request.param == "kvnode":
         group = request.getfixturevalue("group")
-        # Without --redis-page-above, this limit is the threshold.
+        # A scan returns a larger collection in parts.
         tenant = group.new_tenant(maxValueSize=PAGE_ABOVE)
         yield {"leader": tenant.through(group.leader()), "follower": tenant}
     else:

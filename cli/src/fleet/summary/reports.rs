@@ -29,7 +29,6 @@ impl ClusterSummary {
         if warnings.is_empty() && !unreached.is_empty() {
             warnings.push(format!("no report from {unreached}; pass --admin for every member"));
         }
-        warnings.extend(reports.members.iter().filter_map(|member| member.report.rewrite_warning()));
         let mut verdicts: Vec<_> = shards.iter().map(|shard| judge(reports, shard)).collect();
         if let Some(missing) = (0..indexes.len() as u32).find(|shard| !indexes.contains(shard)) {
             verdicts.push(Verdict::new(

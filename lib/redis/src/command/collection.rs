@@ -129,10 +129,14 @@ pub(super) fn remove_ranks(db: &mut dyn Keyspace, key: &[u8], value_type: Type, 
 
 /// Like [`remove_ranks`], for a command that selects the rest of its range when it runs again.
 pub(super) fn remove_in_steps(db: &mut dyn Keyspace, key: &[u8], value_type: Type, mut ranks: Range<usize>) -> Result<usize, Error> {
-    let collection = read(db, key, value_type)?;
+    let collection = read(db, key, value_type)?.clone();
     let step = collection.removal_step();
     let len = collection.len();
-    if ranks.len() > step && !db.is_paged_early(key) {
+    let needs_steps = ranks.len() > step && !db.is_handled_whole(&collection);
+    // The change would have to copy the nodes that the clone shares.
+    drop(collection);
+
+    if needs_steps {
         let is_at_tail = ranks.start > 0 && ranks.end == len;
         let kept = [0..ranks.start, ranks.end..len];
         if update(db, key, value_type, |collection| collection.rebuild_with(kept))? {

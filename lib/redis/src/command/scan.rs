@@ -106,13 +106,15 @@ pub(super) fn scan_collection(db: &mut dyn Keyspace, arguments: &[Bytes], value_
 
     // A large collection is read in the order of its names, so that a cursor can resume at a name. A scan that has a cursor continues
     // with it, although the collection may have shrunk. Any other scan returns everything at once.
-    let is_in_parts = collection.is_paged() && (cursor != 0 || !db.is_paged_early(key));
-    let tree = if is_in_parts { &collection.elements } else { collection.ranked() };
-    let start = if is_in_parts && cursor != 0 {
-        tree.rank(&db.resume_cursor(cursor)?)?
-    } else {
-        0
+    let position = match cursor {
+        0 => None,
+        _ if collection.is_paged() => Some(db.resume_cursor(cursor)?),
+        // Redis accepts any cursor for a small collection.
+        _ => db.resume_cursor(cursor).ok(),
     };
+    let is_in_parts = position.is_some() || (collection.is_paged() && !db.is_handled_whole(&collection));
+    let tree = if is_in_parts { &collection.elements } else { collection.ranked() };
+    let start = position.map_or(Ok(0), |position| tree.rank(&position))?;
 
     let mut previous = Bytes::new();
     let mut visited_bytes = 0;

@@ -4,16 +4,12 @@ use axum::{Json, extract::State};
 use kvfleet_api::admin::MemberReport;
 
 use super::context::{AdminContext, storage_used};
-use crate::{
-    runtime::{memory, threads},
-    telemetry::rewrites,
-};
+use crate::runtime::{memory, threads};
 
 pub(super) async fn report(State(member): State<AdminContext>) -> Json<MemberReport> {
     let status = member.group.status();
     let view = member.views.latest();
     let restart = (memory::needs_restart() || threads::needs_restart()).then_some(MemberReport::MEMORY_LIMIT_LOWERED);
-    let rewritten = rewrites::has_recent_warning().then_some(MemberReport::COLLECTIONS_REWRITTEN);
     Json(MemberReport {
         cluster_id: member.identity.cluster.to_string(),
         shard: member.identity.shard,
@@ -22,7 +18,7 @@ pub(super) async fn report(State(member): State<AdminContext>) -> Json<MemberRep
         version: env!("CARGO_PKG_VERSION").to_owned(),
         format: member.identity.format,
         state: member.health.member_state(status.state),
-        reason: restart.or(rewritten).map(str::to_owned),
+        reason: restart.map(str::to_owned),
         role: status.role,
         ready: member.health.is_ready(),
         fenced: Some(member.group.is_fenced()),

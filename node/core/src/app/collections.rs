@@ -1,7 +1,6 @@
 //! The use cases of Redis commands and of collections that are too large for one log entry or one response.
 
 pub(super) mod draft;
-mod early_paging;
 pub(super) mod long_write;
 pub(super) mod omission;
 pub(super) mod page_debt;

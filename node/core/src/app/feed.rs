@@ -35,7 +35,7 @@ use crate::{
     limits::{fair_share::Share, rate::RateScope},
     protocol::problem::Failure,
     raft::{HistoryQuery, HistoryStart, ReadError},
-    state::{Change, ChangeBatch, EarlyPaging, Restored, Tenant},
+    state::{ChangeBatch, Restored, Tenant},
     storage::StoreError,
 };
 
@@ -45,11 +45,7 @@ const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(4);
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for encoding a page on a blocking thread.
 const ENCODE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Timeout for recording in the log that the feed is read. A member without a leader serves the feed after it.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
-/// Delay before a feed tries that again.
-const RECORD_RETRY_DELAY: Duration = Duration::from_secs(10);
-/// Time to wait for the changes of a published view. They follow it at once, but wake only the feeds of their tenants.
+/// Time to wait for the changes of a published view. They follow it at once, but wake only the feeds that select them.
 const PUBLISH_DELAY: Duration = Duration::from_millis(1);
 /// Staleness of the member's state up to which it is in contact with a leader, unless the election timeout is longer.
 const CONTACT_STALENESS: Duration = Duration::from_secs(2);
@@ -82,8 +78,6 @@ pub struct Feed {
     /// Number of changes to read for the next page. Events are larger than stored changes, so a lagging feed would otherwise read many
     /// changes that do not fit.
     read_ahead: usize,
-    /// The earliest time of the next attempt to record that the feed is read.
-    record_at: Instant,
     /// Counts the feed among the tenant's waiting requests.
     _wait_slot: Share,
 }
@@ -121,7 +115,7 @@ impl App {
         let max_feeds = usize::try_from(admission.tenant().config.limits.max_feeds).unwrap_or(usize::MAX);
         let subscriber = self
             .feeds
-            .subscribe(id, max_feeds)
+            .subscribe(id, filter.clone(), max_feeds)
             .map_err(|TooManyFeeds { limit }| too_many_feeds(limit))?;
         let through = match start {
             FeedStart::Now => subscriber.last_revision(),
@@ -144,7 +138,7 @@ impl App {
                 }
             }
         };
-        let mut feed = Feed {
+        Ok(Feed {
             app: self.clone(),
             admission,
             filter,
@@ -153,16 +147,8 @@ impl App {
             end: None,
             pacer: Pacer::new(),
             read_ahead: usize::MAX,
-            record_at: Instant::now(),
             _wait_slot: wait_slot,
-        };
-
-        feed.record_read(deadline).await;
-        if start == FeedStart::Now {
-            // The changes up to the end of early paging may lack their values.
-            feed.through = feed.through.max(feed.paging().ended_revision);
-        }
-        Ok(feed)
+        })
     }
 
     /// Fetches changes that this member lacks from another one. Concurrency is limited, because a newly replaced member lacks all history.
@@ -214,15 +200,11 @@ impl Feed {
     }
 
     /// Checks that the feed can serve its first page, without consuming it. Fails like [`Feed::next`].
-    pub async fn probe(&mut self, format: &impl EventFormat) -> Result<(), Failure> {
+    pub async fn probe(&mut self) -> Result<(), Failure> {
         let through = self.through;
         let limits = ReadLimits { changes: 1, bytes: 0 };
-        let read = self.next_page(limits, Instant::now()).await?;
+        self.next_page(limits, Instant::now()).await?;
         self.through = through;
-
-        if read.changes.iter().any(|change| self.is_paged_early(change)) {
-            Box::pin(self.start_page(read, limits, format)).await?;
-        }
         Ok(())
     }
 
@@ -273,7 +255,8 @@ impl Feed {
         share: &mut Option<Share>,
     ) -> Result<Option<FeedPage>, Failure> {
         let is_last = read.is_last;
-        let mut builder = self.start_page(read, limits, format).await?;
+        let mut builder = PageBuilder::new(read, limits, format.clone(), &self.subscriber);
+        builder.fill_values(&self.app, READ_TIMEOUT).await?;
         builder.lists_omitted = self.end.is_some();
         builder.encode(INLINE_WORK);
         let memory = self.app.memory(&self.admission);
@@ -320,73 +303,19 @@ impl Feed {
         Ok(Some(page))
     }
 
-    /// Starts a page that ends before the first change whose value is lost to early paging. Fails if that leaves no change.
-    async fn start_page<F: EventFormat>(&self, read: ChangePage, limits: ReadLimits, format: &F) -> Result<PageBuilder<F>, Failure> {
-        let mut builder = PageBuilder::new(read, limits, format.clone(), &self.subscriber);
-        builder.fill_values(&self.app, READ_TIMEOUT).await?;
-        builder.end_before(|change| change.value.is_none() && self.is_paged_early(change));
-        if !builder.is_complete() {
-            return Ok(builder);
-        }
-
-        let paging = self.paging();
-        let oldest = if paging.is_on {
-            self.subscriber.last_revision()
-        } else {
-            paging.ended_revision
-        };
-        let what = format!(
-            "Redis collections were paged while nobody read this feed, so the changes after revision {}",
-            self.through
-        );
-        Err(failure::compacted(oldest, &what))
-    }
-
-    /// Whether the history lacks the value of a change only because of early paging.
-    fn is_paged_early(&self, change: &Change) -> bool {
-        match self.app.views.peek().tenant_by_id(change.tenant) {
-            // The first condition spares most feeds the decoding of the header.
-            Some(tenant) => {
-                tenant.paging.covers(change.revision) && change.fillable_header().is_some_and(|header| tenant.is_early_paged_put(&header))
-            }
-            // A restore has replaced the tenant since the change was read, which ends the feed anyway.
-            None => change.fillable_header().is_some(),
-        }
-    }
-
-    fn paging(&self) -> EarlyPaging {
-        let view = self.app.views.peek();
-        let tenant = view.tenant_by_id(self.admission.tenant().id);
-        tenant.map(|tenant| tenant.paging).unwrap_or_default()
-    }
-
-    /// Records in the log that the feed is read, unless the log has a recent read. That keeps the tenant's medium collections flat.
-    async fn record_read(&mut self, deadline: Instant) {
-        let tenant = self.admission.tenant().id;
-        let now = Instant::now();
-        if now < self.record_at || !self.app.needs_feed_read_recorded(tenant) {
-            return;
-        }
-        self.record_at = now + RECORD_RETRY_DELAY;
-
-        // The feed is correct without the entry: it ends instead of omitting a value.
-        let recorded = Box::pin(self.app.record_feed_read(tenant, deadline.min(now + RECORD_TIMEOUT))).await;
-        if let Err(Failure(problem)) = recorded {
-            tracing::debug!(problem.detail, "cannot record that a change feed is read");
-        }
-    }
-
     /// Waits for the next page of changes, without reserving memory or marking them as delivered.
     async fn next_page(&mut self, limits: ReadLimits, deadline: Instant) -> Result<ChangePage, Failure> {
         loop {
             self.pacer.wait(deadline).await;
-            self.record_read(deadline).await;
-            let mut page = match self.subscriber.read_cached(&self.filter, self.through, limits) {
+            let end = self.end.unwrap_or(u64::MAX);
+            let after = self.subscriber.skip_unselected(self.through);
+            self.skip_through(after.min(end));
+            let mut page = match self.subscriber.read_cached(after, limits) {
                 CacheRead::Page(page) => page,
                 CacheRead::Behind => Box::pin(self.read_files(limits)).await?,
                 CacheRead::Closed => return Err(draining()),
             };
-            page.end_at(self.end.unwrap_or(u64::MAX));
+            page.end_at(end);
             // Check after the read: a view is published before its changes, so it is at least as new as the page.
             self.check_access().await?;
             if !page.changes.is_empty() {

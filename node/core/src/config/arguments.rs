@@ -115,7 +115,7 @@ settings! {
     redis_scripts: "redis-scripts", "KVNODE_REDIS_SCRIPTS", "redisScripts", "BOOL", Some("true"), Some("true"),
         "Allow Lua scripts on the Redis port. They run in sandboxed child processes";
     redis_page_above: "redis-page-above", "KVNODE_REDIS_PAGE_ABOVE", "redisPageAbove", "BYTES", None, None,
-        "Store a hash, set or sorted set in pages above this size, from 1 to 8Mi. By default, the members decide for each tenant";
+        "Store a hash, set or sorted set in pages above this size, from 1 to 8Mi. The default is 8Ki";
     redis_worker_keys: "redis-worker-keys", "KVNODE_REDIS_WORKER_KEYS", "redisWorkerKeys", "PATTERN,…", Some(WORKER_KEYS), Some(WORKER_KEYS),
         "Patterns of the keys in which a queue's workers record themselves and their jobs. Such writes may exceed the quota by half. The \
          default covers Celery and RQ. The syntax is that of KEYS. In a file, write the patterns as one quoted text";

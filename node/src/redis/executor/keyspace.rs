@@ -18,18 +18,19 @@ use kvfleet_node_core::{
 };
 use kvfleet_node_state::state::{Ttl, checks};
 use kvfleet_redis::{
+    collection::Collection,
     command::Access,
     escape::{escape, record_key, record_prefix, redis_key, unescape},
     event::Class,
     glob,
-    keyspace::{Error, Expiry, KeyInfo, Keyspace},
+    keyspace::{Error, Expiry, Footprint, KeyInfo, Keyspace},
     pubsub::TopicKind,
     value::{Type, Value},
 };
 
 use super::{
     draining::Draining,
-    overlay::{Attributes, Entry, Overlay},
+    overlay::{Attributes, Entry, Overlay, paging},
     state::TenantState,
 };
 use crate::{
@@ -201,7 +202,7 @@ impl<'a> Context<'a> {
 
     fn loaded_key(&mut self, key: &[u8]) -> Result<String, Error> {
         let key = self.key(key)?;
-        self.overlay.load(&key, &self.state.collections).map(|()| key)
+        self.overlay.load(&key, &self.state.values).map(|()| key)
     }
 
     fn cursor_position(&mut self, cursor: u64) -> Result<String, Error> {
@@ -282,18 +283,22 @@ impl Keyspace for Context<'_> {
         Ok(self.overlay.entry(&key)?.map(|entry| entry.info))
     }
 
-    fn footprint(&mut self, key: &[u8]) -> Result<Option<(Type, u64)>, Error> {
+    fn footprint(&mut self, key: &[u8]) -> Result<Option<Footprint>, Error> {
         let key = self.key(key)?;
-        Ok(self
-            .overlay
-            .entry(&key)?
-            .map(|entry| (entry.info.value_type, key.len() as u64 + entry.bytes())))
+        Ok(self.overlay.entry(&key)?.map(|entry| Footprint {
+            value_bytes: entry.value_bytes(),
+            other_bytes: key.len() as u64 + entry.attributes.metadata_bytes(),
+        }))
     }
 
     fn get(&mut self, key: &[u8]) -> Result<Option<&Value>, Error> {
         self.notify_miss(key)?;
         let key = self.loaded_key(key)?;
         Ok(self.overlay.value(&key))
+    }
+
+    fn cache(&mut self, key: &[u8]) {
+        self.overlay.cache(&lookup_key(self.database, key));
     }
 
     fn modify(&mut self, key: &[u8]) -> Result<Option<&mut Value>, Error> {
@@ -383,8 +388,8 @@ impl Keyspace for Context<'_> {
         }
     }
 
-    fn is_paged_early(&self, key: &[u8]) -> bool {
-        self.overlay.is_paged_early(&lookup_key(self.database, key), self.state.page_above)
+    fn is_handled_whole(&self, collection: &Collection) -> bool {
+        paging::is_handled_whole(collection, &self.overlay.tenant, self.state.page_above)
     }
 
     fn resume_cursor(&mut self, cursor: u64) -> Result<Bytes, Error> {

@@ -20,7 +20,7 @@ use kvfleet_redis::{
 };
 use kvfleet_sync::locked::Locked;
 
-use self::{budget::Budget, pages::RoundPages, paging::Paging, slots::Slots};
+use self::{budget::Budget, pages::RoundPages, slots::Slots};
 use super::statistics::RoundCounts;
 use crate::redis::outcome::over_limit;
 use crate::redis::retained::Retained;
@@ -33,10 +33,10 @@ const SLOT_BYTES: u64 = 160;
 const ENTRY_BYTES: u64 = size_of::<Entry>() as u64;
 const STRING_BYTES: u64 = 64;
 
-pub(crate) type Collections = Locked<Retained<String, DecodedCollection>>;
+pub(crate) type ValueCache = Locked<Retained<String, CachedValue>>;
 
-/// A large flat collection.
-pub(crate) struct DecodedCollection {
+/// A large flat collection, or a large string of which a command has used a part.
+pub(crate) struct CachedValue {
     /// The storage id and the revision of the record.
     version: (TenantId, u64),
     value: Value,
@@ -93,6 +93,8 @@ struct Slot {
     sole_writer: Option<NonZeroU64>,
     /// Whether the writes have cancelled each other out.
     is_unchanged: bool,
+    /// Whether a string belongs in the [`ValueCache`].
+    is_cached: bool,
 }
 
 impl Overlay {
@@ -273,7 +275,7 @@ impl Overlay {
     }
 
     /// Decodes or opens the key's value, if it has one. Fails with `WRONGTYPE` if its record is malformed.
-    pub(crate) fn load(&mut self, key: &str, cache: &Collections) -> Result<(), Error> {
+    pub(crate) fn load(&mut self, key: &str, cache: &ValueCache) -> Result<(), Error> {
         let tenant = self.tenant.id;
         let Some(entry) = self.entry(key)?.filter(|entry| entry.value.is_none()) else {
             return Ok(());
@@ -281,7 +283,7 @@ impl Overlay {
         let version = entry.stored.as_ref().map(|header| (tenant, header.revision));
         let value_type = entry.info.value_type;
         let paged = entry.paged;
-        let is_large = value_type != Type::String && entry.bytes() > MAX_INLINE_BYTES as u64;
+        let is_large = entry.value_bytes() > MAX_INLINE_BYTES as u64;
         let cached = || {
             Some(
                 cache
@@ -296,7 +298,7 @@ impl Overlay {
         let value = if let Some(paged) = paged {
             self.open(value_type, paged)?
         } else if let Some(cached) = is_large.then(cached).flatten() {
-            self.charge(cached.collection().map_or(0, decoded_bytes))?;
+            self.charge(decoded_bytes(&cached))?;
             cached
         } else {
             let Encoded { kind, content_type, value } = self.record(key)?.ok_or_else(Error::wrong_type)?;
@@ -318,19 +320,6 @@ impl Overlay {
             entry.value = Some(value);
         }
         Ok(())
-    }
-
-    pub(crate) fn paging(&self, page_above: Option<u64>) -> Paging<'_> {
-        Paging {
-            tenant: &self.tenant,
-            page_above,
-        }
-    }
-
-    /// Whether a key that the round has read has pages, but must behave like a flat collection.
-    pub(crate) fn is_paged_early(&self, key: &str, page_above: Option<u64>) -> bool {
-        let entry = self.slots.get(key).and_then(|slot| slot.entry.as_deref());
-        entry.is_some_and(|entry| self.paging(page_above).is_paged_early(entry))
     }
 
     fn open(&self, value_type: Type, paged: Paged) -> Result<Value, Error> {
@@ -364,6 +353,13 @@ impl Overlay {
     /// Returns a value that [`Overlay::load`] has decoded.
     pub(crate) fn value(&self, key: &str) -> Option<&Value> {
         self.slots.get(key)?.entry.as_ref()?.value.as_ref()
+    }
+
+    /// Lets [`Overlay::retain`] keep the string of a key that the round has read.
+    pub(crate) fn cache(&mut self, key: &str) {
+        if let Some(slot) = self.slots.get_mut(key) {
+            slot.is_cached = true;
+        }
     }
 
     /// Like [`Overlay::value`], for a change.
@@ -424,8 +420,7 @@ impl Overlay {
             moved,
             ..Entry::new(value, source.info.expires_at_ms, source.attributes.clone())
         });
-        let metadata = copy.iter().flat_map(|copy| &copy.attributes.metadata);
-        self.charge(metadata.map(|(name, value)| (name.len() + value.len()) as u64).sum())?;
+        self.charge(copy.as_ref().map_or(0, |copy| copy.attributes.metadata_bytes()))?;
         self.replace(to, copy)
     }
 
@@ -452,10 +447,16 @@ pub(crate) fn can_be_awaited(value_type: Type) -> bool {
     matches!(value_type, Type::List | Type::SortedSet | Type::Stream)
 }
 
-/// Estimates the memory of a flat collection.
-fn decoded_bytes(collection: &Collection) -> u64 {
-    let copies = if collection.value_type() == Type::SortedSet { 2 } else { 1 };
-    copies * (collection.bytes() + STRING_BYTES / 2 * collection.positions() as u64)
+/// Estimates the memory of a flat value.
+fn decoded_bytes(value: &Value) -> u64 {
+    match value {
+        Value::String(text) => text.len() as u64,
+        Value::Counter(_) => 0,
+        Value::Collection(collection) => {
+            let copies = if collection.value_type() == Type::SortedSet { 2 } else { 1 };
+            copies * (collection.bytes() + STRING_BYTES / 2 * collection.positions() as u64)
+        }
+    }
 }
 
 /// Counts the strings of a JSON document, so that their memory is known before they are decoded.

@@ -23,7 +23,7 @@ use super::{
     cursors::Cursors,
     draining::QueueHistory,
     info::ServerInfo,
-    overlay::{Collections, Overlay, Place},
+    overlay::{Overlay, Place, ValueCache},
     shared::TenantShared,
 };
 use crate::lua::Sandboxes;
@@ -41,7 +41,7 @@ pub(crate) struct RoundPools {
     pub(crate) events: Arc<SharePool>,
 }
 
-/// A change of leader loses it. Reads lock only `collections` and `cursors`, which nothing holds for long.
+/// A change of leader loses it. Reads lock only `values` and `cursors`, which nothing holds for long.
 pub(crate) struct TenantState {
     pub(crate) app: App,
     /// The permanent id.
@@ -49,13 +49,13 @@ pub(crate) struct TenantState {
     pub(crate) pools: RoundPools,
     /// `None` if scripts are disabled.
     pub(crate) sandboxes: Option<Arc<Sandboxes>>,
-    /// Size in bytes above which a hash, set or sorted set is paged. With `None`, `overlay::paging` decides for each tenant.
+    /// Size in bytes above which a hash, set or sorted set is paged. `overlay::paging` has the default.
     pub(crate) page_above: Option<u64>,
     /// Patterns of the keys in which workers record themselves and their jobs.
     pub(crate) worker_keys: Arc<[String]>,
     pub(crate) queues: Locked<QueueHistory>,
     pub(crate) shared: Arc<TenantShared>,
-    pub(crate) collections: Collections,
+    pub(crate) values: ValueCache,
     pub(crate) cursors: Locked<Cursors>,
     pub(crate) scripts: Locked<Scripts>,
     pub(crate) info: Locked<ServerInfo>,

@@ -30,6 +30,8 @@ impl Level {
     pub const NEWEST: Level = Level(11);
     /// The requests of a key with sequences share one idempotency record, and a range delete can have one.
     pub const SEQUENCES: Level = Level(11);
+    /// The Redis port pages collections from a size at which the members of release 0.7.0 expect flat ones.
+    pub const PAGING_BY_SIZE: Level = Level(11);
     /// A condition can test the create revision.
     pub(super) const FENCED_WRITES: Level = Level(11);
     /// The list bytes that one entry reads are bounded, so pops can share it.

@@ -126,7 +126,10 @@ fn rewrite_on_a_full_volume_is_refused_or_applied_and_deletes_continue() {
     let spec = FaultSpec {
         members: cases::by_size(1, 3),
         volume_bytes: 1 << 30,
-        arguments: ["--redis-listen=0.0.0.0:6379", "--memory-limit=2Gi"].map(str::to_owned).into(),
+        // A change of a flat hash rewrites all of it.
+        arguments: ["--redis-listen=0.0.0.0:6379", "--memory-limit=2Gi", "--redis-page-above=1Mi"]
+            .map(str::to_owned)
+            .into(),
         tenants: "- name: neighbour\n".to_owned(),
         ..FaultSpec::three(Disks::Volumes)
     };
@@ -154,7 +157,7 @@ fn rewrite_on_a_full_volume_is_refused_or_applied_and_deletes_continue() {
         }
         println!("{refused} of {} short writes were refused", count / 100);
 
-        // Each attempt replaces all data. An earlier write may have paged the hashes, and a change of their state then needs no space.
+        // Each attempt replaces all data.
         let mut replacements = ["a", "b"].map(|letter| letter.repeat(HASH_BYTES));
         wait::until(TIMEOUT, async || {
             exhaust(cluster, "usable").await?;

@@ -165,24 +165,11 @@ impl<F: EventFormat> PageBuilder<F> {
             bytes += change.bytes();
             filled += 1;
         }
-        self.truncate(filled);
-        Ok(())
-    }
-
-    /// Leaves out the first change that `is_unusable` selects, and all later ones.
-    pub(super) fn end_before(&mut self, is_unusable: impl Fn(&Change) -> bool) {
-        // Another feed has already accepted a change that is encoded.
-        let is_selected = |pending: &Pending| pending.encoded.is_none() && is_unusable(&pending.change);
-        if let Some(usable) = self.pending.iter().position(is_selected) {
-            self.truncate(usable);
-        }
-    }
-
-    fn truncate(&mut self, len: usize) {
-        if len < self.pending.len() {
-            self.pending.truncate(len);
+        if filled < self.pending.len() {
+            self.pending.truncate(filled);
             self.read_through = None;
         }
+        Ok(())
     }
 
     /// Adds changes until the page is complete or encoding would exceed `budget`, in the unit of [`INLINE_WORK`].

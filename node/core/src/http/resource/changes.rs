@@ -63,7 +63,7 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
         body::with_type("application/json", body::from_bytes(json, share))
     } else {
         // A failure that is known now gets a status: clients reconnect forever to a 200 that ends.
-        feed.probe(&format).await?;
+        feed.probe().await?;
         let phase = if initial {
             stream::Phase::initial(feed.filter())
         } else {

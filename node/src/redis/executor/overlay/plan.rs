@@ -12,17 +12,15 @@ use kvfleet_redis::{
     collection::Changes,
     keyspace::Error,
     tree::damaged,
-    value::{Encoded, Value},
+    value::{Encoded, SPARE_DIVISOR, Value},
 };
 
-use super::{Collections, DecodedCollection, Entry, Overlay, decoded_bytes, paging::Paging};
+use super::{CachedValue, Entry, Overlay, ValueCache, decoded_bytes, paging::Paging};
 use crate::redis::outcome::over_limit;
 
 impl Overlay {
     /// Builds the write. It has no operations if nothing has changed. Fails if it exceeds a limit.
     pub(crate) fn plan(&mut self, page_above: Option<u64>) -> Result<Write, Failure> {
-        self.flatten_renamed(page_above).map_err(failure)?;
-
         let limits = &self.tenant.config.limits;
         let mut write = Write {
             all_or_nothing: true,
@@ -35,6 +33,7 @@ impl Overlay {
         let mut largest_growth = 0;
         let paging = Paging {
             tenant: &self.tenant,
+            level: self.view.level(),
             page_above,
         };
         for (key, slot) in self.slots.sorted_mut() {
@@ -82,7 +81,6 @@ impl Overlay {
         // The quota is checked after each operation, so those that may free some come first.
         write.operations.append(&mut neutral_changes);
         write.operations.append(&mut growing_changes);
-        write.needs_early_paging = write.operations.iter().any(|change| paging.depends_on_early_paging(change));
         // The largest value does not count, so that every value fits a transaction. Nor do bytes that only move between keys.
         let max_bytes = limits.max_batch_size + largest_growth.min(limits.max_value_size);
         if grown_keys > 1 && added_bytes > max_bytes && self.growth(&write).1 > max_bytes.cast_signed() {
@@ -90,30 +88,6 @@ impl Overlay {
             return Err(over_limit(limits.max_batch_size, unit, "raise that limit"));
         }
         write.find_oversized(limits).map_or(Ok(write), |(_, refusal)| Err(refused(refusal)))
-    }
-
-    /// Marks the renamed collections that must become flat as modified. They would otherwise take their pages to the new key.
-    fn flatten_renamed(&mut self, page_above: Option<u64>) -> Result<(), Error> {
-        let paging = self.paging(page_above);
-        let mut opened = Vec::new();
-        for (key, slot) in self.slots.iter() {
-            if let Some(entry) = slot.entry.as_deref()
-                && let Some(paged) = entry.paged
-                && entry.stored.is_none()
-                && !entry.is_modified
-                && paging.must_become_flat(entry)
-            {
-                opened.push((key.to_owned(), self.open(entry.info.value_type, paged)?));
-            }
-        }
-
-        for (key, value) in opened {
-            if let Some(entry) = &mut self.read(&key)?.entry {
-                entry.value = Some(value);
-                entry.is_modified = true;
-            }
-        }
-        Ok(())
     }
 
     /// Whether a planned write leaves the tenant with no more keys and no more bytes.
@@ -144,8 +118,8 @@ impl Overlay {
         used.map(|(key, _)| key)
     }
 
-    /// Shares the large flat collections with `cache`: the unchanged ones, and those that `operations` have written with these results.
-    pub(crate) fn retain(&self, cache: &Collections, operations: &[Operation], results: &[OpOutcome]) {
+    /// Shares the large flat values with `cache`: the unchanged ones, and those that `operations` have written with these results.
+    pub(crate) fn retain(&self, cache: &ValueCache, operations: &[Operation], results: &[OpOutcome]) {
         let mut revisions = None;
         let list_revisions = || -> HashMap<&str, u64> {
             let done = operations.iter().zip(results);
@@ -154,17 +128,15 @@ impl Overlay {
                 .collect()
         };
         for (key, slot) in self.slots.iter() {
-            let Some(Entry {
-                value: Some(Value::Collection(collection)),
-                paged: None,
-                ..
-            }) = slot.entry.as_deref()
-            else {
+            let is_large = |entry: &&Entry| entry.value.is_some() && entry.paged.is_none() && entry.value_bytes() > MAX_INLINE_BYTES as u64;
+            let Some(Entry { value: Some(value), .. }) = slot.entry.as_deref().filter(is_large) else {
                 continue;
             };
-            if collection.bytes() <= MAX_INLINE_BYTES as u64 {
-                continue;
-            }
+            let spare_bytes = match value {
+                Value::Collection(_) => 0,
+                Value::String(text) if slot.is_cached => text.len() / SPARE_DIVISOR,
+                _ => continue,
+            };
             let revision = if slot.writer.is_none() || slot.is_unchanged {
                 slot.revision
             } else {
@@ -179,9 +151,9 @@ impl Overlay {
                 .get(key)
                 .is_none_or(|cached| cached.version.0 != version.0 || cached.version.1 < version.1)
             {
-                let bytes = decoded_bytes(collection) + 2 * key.len() as u64;
-                let value = Value::Collection(collection.clone());
-                cache.insert(key.to_owned(), DecodedCollection { version, value }, bytes);
+                let bytes = decoded_bytes(value) + (spare_bytes + 2 * key.len()) as u64;
+                let value = value.clone();
+                cache.insert(key.to_owned(), CachedValue { version, value }, bytes);
             }
         }
     }
@@ -235,7 +207,7 @@ impl Entry {
             Some(collection) if self.is_modified => collection,
             _ => return Ok(self.paged.map(|paged| (paged, Vec::new()))),
         };
-        if !paging.is_needed(self, collection) {
+        if !paging.is_needed(collection) {
             return Ok(None);
         }
         let Changes { summary, is_new, pages } = collection.changes()?;

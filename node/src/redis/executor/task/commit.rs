@@ -105,7 +105,6 @@ impl Executor {
                 self.notifier.after_commit(&mut round, &results).await;
                 self.retry.record(if_applied);
                 self.finish(round, write, &results);
-                self.rewrites.start_paging_if_due(&self.app, write.tenant).await;
             }
             Ok(WriteOutcome::Refused {
                 refusal: Refusal::PreconditionFailed { .. },
@@ -190,14 +189,13 @@ impl Executor {
     }
 
     pub(super) fn discard(&self, round: Round) {
-        round.overlay.retain(&self.state.collections, &[], &[]);
+        round.overlay.retain(&self.state.values, &[], &[]);
     }
 
     /// Makes a committed round visible.
     fn finish(&mut self, round: Round, write: &Write, results: &[OpOutcome]) {
         let overlay = round.overlay;
-        self.rewrites.record(&overlay, write, self.state.page_above);
-        overlay.retain(&self.state.collections, &write.operations, results);
+        overlay.retain(&self.state.values, &write.operations, results);
         let Backlog { queue, blocked, .. } = &mut self.backlog;
         self.state.finish(&overlay, round.effects);
         let memory = overlay.budget.take_memory().map(Arc::new);

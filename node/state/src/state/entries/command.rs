@@ -141,7 +141,7 @@ pub enum Command {
     },
     /// A step of a write that is too large for one entry.
     LongWrite { tenant: TenantId, id: u64, step: LongWriteStep },
-    /// Starts or ends the early paging of a tenant's collections. Takes no revision.
+    /// Starts or ends a tenant's early paging. Only release 0.7.0 proposes it. Takes no revision.
     Paging { tenant: TenantId, event: PagingEvent },
 }
 

@@ -42,7 +42,7 @@ pub struct Write {
     pub exemption: Exemption,
     /// Replaces the tenant's setting, if the checks pass and `operations` are applied.
     pub notifications: Option<EventFlags>,
-    /// A precondition: the tenant's early paging is on.
+    /// A precondition: the tenant's early paging is on. Only release 0.7.0 sets it.
     pub needs_early_paging: bool,
 }
 
@@ -172,14 +172,6 @@ impl Write {
         self.exemption != Exemption::Shrinks && self.all_operations().any(Operation::may_grow)
     }
 
-    /// Refuses a write that pages a medium collection, if a reader of the feed has ended early paging since the write was computed.
-    pub(crate) fn check_paging(&self, tenant: &Tenant) -> Result<(), Refusal> {
-        if self.needs_early_paging && !tenant.paging.is_on {
-            return Err(Refusal::PreconditionFailed { current: 0 });
-        }
-        Ok(())
-    }
-
     pub(super) fn apply(mut self, batch: &mut Batch, now_ms: u64) -> Result<Response, ApplyError> {
         if batch.is_entry_full() && self.all_operations().any(Operation::edits_list) {
             return Err(Refusal::EntryFull.into());
@@ -210,8 +202,9 @@ impl Write {
             return Err(Refusal::TooManyOperations { limit }.into());
         }
 
-        if let Err(refusal) = self.check_paging(tenant) {
+        if self.needs_early_paging && !tenant.paging.is_on {
             let part = WritePart::Check(0);
+            let refusal = Refusal::PreconditionFailed { current: 0 };
             return Ok(Response::NotWritten { part, refusal });
         }
 

@@ -48,8 +48,6 @@ impl View {
     /// Checks the conditions and the quotas of a write whose tenant is locked. Calls `checkpoint` per key. Blocks.
     pub fn check_long_write(&self, write: &Write, checkpoint: impl Fn()) -> Result<(), ApplyError> {
         let tenant = self.tables.unfrozen_tenant(write.tenant)?;
-        write.check_paging(tenant)?;
-
         let limits = &tenant.config.limits;
         let at_ms = self.tables.locked_since(write.tenant).ok_or(Refusal::TenantLocked)?;
         let mut usage = self.quota_usage(write.tenant);

@@ -1,4 +1,4 @@
-//! Tests of the order of early paging and the readers of a feed.
+//! Tests that the entries of early paging have the results that they have in release 0.7.0.
 
 use super::*;
 
@@ -32,10 +32,6 @@ fn feed_read_refuses_a_write_that_was_computed_before_it() {
     shard.run(event(PagingEvent::FeedRead));
     assert!(matches!(shard.run(Command::Write(early_write())), Response::NotWritten { .. }));
     assert_eq!(paging(&shard).ended_revision, shard.view().revision());
-
-    shard.run(step(LongWriteStep::Begin));
-    let checked = shard.view().check_long_write(&early_write(), || {});
-    assert!(matches!(checked, Err(ApplyError::Refused(Refusal::PreconditionFailed { .. }))));
 }
 
 #[test]
@@ -50,9 +46,6 @@ fn long_write_delays_the_end_of_early_paging() {
 fn feed_read_prevents_early_paging_for_eight_days() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(event(PagingEvent::FeedRead));
-    let read = paging(&shard);
-    let is_due = [DAY_MS - 1, DAY_MS].map(|age_ms| read.needs_read_recorded(shard.now_ms + age_ms));
-    assert_eq!(is_due, [false, true]);
 
     for (elapsed_ms, is_on) in [(8 * DAY_MS - 1, false), (1, true)] {
         shard.advance(elapsed_ms);

@@ -69,3 +69,24 @@ file: node/state/src/storage/write_back/committer.rs
 find: "hook();"
 replace: "let _ = hook;"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "changefeed::tests::buffered_changes"]
+---
+name: a-change-misses-a-shorter-prefix
+proves: a change wakes every feed that selects it
+file: node/core/src/changefeed/waiters.rs
+find: "misses += 1;"
+replace: "break;"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "changefeed::tests::change_wakes_exactly"]
+---
+name: a-feed-skips-its-undelivered-changes
+proves: a feed skips only changes that it does not select
+file: node/core/src/changefeed/feeds.rs
+find: "|quiet| quiet.after <= after"
+replace: "|quiet| quiet.after <= after || after > 0"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "changefeed::tests::subscriber_skips_only"]
+---
+name: a-feed-skips-the-change-that-woke-it
+proves: a feed delivers the change that ends its wait
+file: node/core/src/changefeed/waiters.rs
+find: "change.revision.saturating_sub(1)"
+replace: "change.revision"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "changefeed::tests::subscriber_skips_only"]

@@ -42,6 +42,7 @@ mod segment;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod waiters;
 mod writer;
 
 pub use changed_keys::{ChangedKey, KeyHistory, KeyHistoryError};

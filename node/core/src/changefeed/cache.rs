@@ -3,16 +3,19 @@
 //! Each tenant has its own queue, so a subscriber neither scans nor is woken by other tenants' changes. All queues share one byte limit,
 //! and the oldest change of any tenant is evicted first. Each queue records the revision after which it is complete.
 
-use std::collections::{HashMap, VecDeque};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+};
 
 use bytes::Bytes;
-use tokio::sync::watch;
 
 use super::{
     filter::KeyFilter,
     footer::Position,
     page::{CacheRead, ChangePage, ReadLimits},
     timeline::Timeline,
+    waiters::{Signal, Waiters},
 };
 use crate::{
     runtime::memory::Capacity,
@@ -40,7 +43,7 @@ struct TenantQueue {
     /// The queue holds all of the tenant's changes after this revision.
     complete_after: u64,
     subscribers: usize,
-    notify: watch::Sender<()>,
+    waiters: Waiters,
 }
 
 pub(super) struct ChangeCache {
@@ -104,18 +107,18 @@ impl ChangeCache {
             changes: VecDeque::new(),
             complete_after,
             subscribers: 0,
-            notify: watch::Sender::new(()),
+            waiters: Waiters::default(),
         })
     }
 
-    /// Adds a batch. Returns the channels of the subscribers to wake, which the caller does after it has released the lock.
+    /// Adds a batch. Returns the signals to wake, which the caller does after it has released the lock.
     #[must_use]
-    pub(super) fn add(&mut self, batch: ChangeBatch) -> Vec<watch::Sender<()>> {
+    pub(super) fn add(&mut self, batch: ChangeBatch) -> Vec<Arc<Signal>> {
         self.end = batch.after;
         self.timeline.record(&batch);
         let batch_len = batch.changes.len();
         self.order.extend(batch.changes.iter().map(|change| change.tenant));
-        let mut woken = Vec::new();
+        let mut fired = Vec::new();
         let mut changes = batch.changes.into_iter().peekable();
         while let Some(tenant) = changes.peek().map(|change| change.tenant) {
             let queue = self.queue(tenant);
@@ -123,17 +126,13 @@ impl ChangeCache {
             while let Some(mut change) = changes.next_if(|change| change.tenant == tenant) {
                 change.value = change.value.map(detach);
                 bytes += cost(&change);
+                queue.waiters.fire(&change, &mut fired);
                 queue.changes.push_back(change);
-            }
-            if queue.subscribers > 0 {
-                woken.push((tenant, queue.notify.clone()));
             }
             self.bytes += bytes;
         }
         self.evict(batch_len);
-        woken.sort_unstable_by_key(|(tenant, _)| *tenant);
-        woken.dedup_by_key(|(tenant, _)| *tenant);
-        woken.into_iter().map(|(_, notify)| notify).collect()
+        fired
     }
 
     /// Evicts the oldest changes until the cache is within its limit or only `keep` remain. Looks up a tenant once per run of its changes.
@@ -182,6 +181,9 @@ impl ChangeCache {
 
     /// Empties the cache and restarts it at `start`.
     pub(super) fn reset(&mut self, start: Position) {
+        // Before the end moves, so that no subscriber skips the unknown changes.
+        self.wake_all();
+
         let revision = start.revision;
         self.timeline = Timeline::new(start);
         self.evicted.clear();
@@ -194,7 +196,6 @@ impl ChangeCache {
             queue.changes.clear();
             queue.complete_after = revision;
         }
-        self.wake_all();
     }
 
     /// Ends all current and future subscriptions.
@@ -203,15 +204,15 @@ impl ChangeCache {
         self.wake_all();
     }
 
-    pub(super) fn wake(&self, tenant: TenantId) {
-        if let Some(queue) = self.queues.get(&tenant) {
-            queue.notify.send_replace(());
+    pub(super) fn wake(&mut self, tenant: TenantId) {
+        if let Some(queue) = self.queues.get_mut(&tenant) {
+            queue.waiters.wake_all(self.end);
         }
     }
 
-    fn wake_all(&self) {
-        for queue in self.queues.values() {
-            queue.notify.send_replace(());
+    fn wake_all(&mut self) {
+        for queue in self.queues.values_mut() {
+            queue.waiters.wake_all(self.end);
         }
     }
 
@@ -273,19 +274,20 @@ impl ChangeCache {
         })
     }
 
-    /// Adds a subscriber, unless the tenant already has `limit`.
-    pub(super) fn subscribe(&mut self, tenant: TenantId, limit: usize) -> Option<watch::Receiver<()>> {
-        let queue = self.queue(tenant);
-        if queue.subscribers >= limit {
-            return None;
-        }
-        queue.subscribers += 1;
-        Some(queue.notify.subscribe())
+    pub(super) fn subscribe(&mut self, tenant: TenantId) {
+        self.queue(tenant).subscribers += 1;
     }
 
-    pub(super) fn unsubscribe(&mut self, tenant: TenantId) {
+    /// Returns the signal of the next change that a subscriber's filter selects.
+    pub(super) fn signal(&mut self, tenant: TenantId, filter: &KeyFilter) -> Arc<Signal> {
+        self.queue(tenant).waiters.add(filter)
+    }
+
+    /// Removes a subscriber that has dropped its signal.
+    pub(super) fn unsubscribe(&mut self, tenant: TenantId, filter: &KeyFilter) {
         if let Some(queue) = self.queues.get_mut(&tenant) {
             queue.subscribers = queue.subscribers.saturating_sub(1);
+            queue.waiters.remove_if_unused(filter);
         }
         self.remove_if_unused(tenant);
     }

@@ -3,8 +3,6 @@
 
 use std::sync::{Arc, MutexGuard};
 
-use tokio::sync::watch;
-
 use super::{
     cache::{ChangeCache, HasFiles},
     events::{EventCache, SharedEvents},
@@ -12,6 +10,7 @@ use super::{
     filter::KeyFilter,
     footer::Position,
     page::{CacheRead, ChangePage, Compacted, ReadLimits},
+    waiters::Signal,
 };
 use crate::{locked::Locked, state::TenantId};
 
@@ -60,13 +59,18 @@ impl FeedState {
 }
 
 impl Feeds {
-    /// Subscribes to a tenant's changes. Fails if the tenant already has `limit` subscribers.
-    pub fn subscribe(&self, tenant: TenantId, limit: usize) -> Result<Subscriber, TooManyFeeds> {
-        let notify = self.0.cache().subscribe(tenant, limit).ok_or(TooManyFeeds { limit })?;
+    /// Subscribes to a tenant's changes that `filter` selects. Fails if the tenant already has `limit` subscribers.
+    pub fn subscribe(&self, tenant: TenantId, filter: KeyFilter, limit: usize) -> Result<Subscriber, TooManyFeeds> {
+        let mut cache = self.0.cache();
+        if cache.subscribers_of(tenant) >= limit {
+            return Err(TooManyFeeds { limit });
+        }
+        cache.subscribe(tenant);
         Ok(Subscriber {
             shared: Arc::clone(&self.0),
             tenant,
-            notify,
+            filter,
+            quiet: None,
             open_feeds: 1,
         })
     }
@@ -130,8 +134,16 @@ impl Feeds {
 pub struct Subscriber {
     shared: Arc<FeedState>,
     tenant: TenantId,
-    notify: watch::Receiver<()>,
+    filter: KeyFilter,
+    /// `None` until a read has reached the end of the feed.
+    quiet: Option<QuietRange>,
     open_feeds: usize,
+}
+
+/// Revisions in which a subscriber's filter selects no change. The range grows with the feed until its signal fires.
+struct QuietRange {
+    after: u64,
+    signal: Arc<Signal>,
 }
 
 impl Subscriber {
@@ -140,12 +152,32 @@ impl Subscriber {
         self.shared.cache().end()
     }
 
-    /// Reads cached changes after a revision. [`Subscriber::changed`] signals any that arrive after this call.
-    pub fn read_cached(&mut self, filter: &KeyFilter, after: u64, limits: ReadLimits) -> CacheRead {
-        self.notify.mark_unchanged();
+    /// Returns the latest revision from which a read finds the same changes as from `after`. So a subscriber that has slept through other
+    /// changes does not scan them, and needs no history of them.
+    pub fn skip_unselected(&self, after: u64) -> u64 {
+        let Some(quiet) = self.quiet.as_ref().filter(|quiet| quiet.after <= after) else {
+            return after;
+        };
+        // While the lock is held, the signal cannot fire.
         let cache = self.shared.cache();
+        after.max(quiet.signal.quiet_through().unwrap_or(cache.end()))
+    }
+
+    /// Reads cached changes after a revision.
+    pub fn read_cached(&mut self, after: u64, limits: ReadLimits) -> CacheRead {
+        let mut cache = self.shared.cache();
         self.open_feeds = cache.subscribers_of(self.tenant);
-        cache.read(self.tenant, filter, after, limits)
+        let read = cache.read(self.tenant, &self.filter, after, limits);
+        if let CacheRead::Page(page) = &read
+            && page.is_last
+            && self.quiet.as_ref().is_none_or(|quiet| quiet.signal.quiet_through().is_some())
+        {
+            self.quiet = Some(QuietRange {
+                after: page.changes.last().map_or(after, |change| change.revision),
+                signal: cache.signal(self.tenant, &self.filter),
+            });
+        }
+        read
     }
 
     /// Returns the number of the tenant's subscribers at the last cached read.
@@ -158,10 +190,11 @@ impl Subscriber {
         self.shared.events.scoped(self.tenant, format)
     }
 
-    /// Waits for changes that are newer than the last cached read.
-    pub async fn changed(&mut self) {
-        // The sender lives as long as there is a subscriber.
-        let _ = self.notify.changed().await;
+    /// Waits for a reason to read again after the last page: a selected change, a change of access, or a reset or close of the feeds.
+    pub async fn changed(&self) {
+        if let Some(quiet) = &self.quiet {
+            quiet.signal.fired().await;
+        }
     }
 
     /// Returns a blocking reader for the tenant's history on disk.
@@ -175,7 +208,8 @@ impl Subscriber {
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        self.shared.cache().unsubscribe(self.tenant);
+        self.quiet = None;
+        self.shared.cache().unsubscribe(self.tenant, &self.filter);
     }
 }
 

@@ -9,8 +9,9 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 
-use super::{page::CacheRead, *};
+use super::{page::CacheRead, waiters::MAX_MISSES, *};
 use crate::{
     state::{Change, ChangeBatch, ChangeKind, ChangeSink, TenantId},
     storage::{FjallStore, Store as _},
@@ -103,6 +104,20 @@ impl Fixture {
         self.feeds.0.files.write_buffered();
     }
 
+    /// Applies a change of one key.
+    fn write(&mut self, key: &str, revision: u64) {
+        let mut changes = batch(ACME, revision - 1, revision, 5);
+        changes.changes[0].key = key.into();
+        self.apply(changes);
+    }
+
+    /// Returns a subscriber that has read to the end of the feed.
+    fn caught_up(&self, filter: KeyFilter) -> Subscriber {
+        let mut subscriber = self.feeds.subscribe(ACME, filter, usize::MAX).unwrap();
+        subscriber.read_cached(subscriber.last_revision(), ALL);
+        subscriber
+    }
+
     /// Reopens history with the store at `revision`.
     fn restart(&mut self, revision: u64) {
         self.writer = None;
@@ -120,10 +135,9 @@ impl Fixture {
 
     /// Reads all pages after a revision from the files, and returns the revisions of their changes.
     fn revisions(&self, tenant: TenantId, mut after: u64, limits: ReadLimits) -> Result<Vec<u64>, Compacted> {
-        let subscriber = self.feeds.subscribe(tenant, 100).unwrap();
         let mut revisions = Vec::new();
         loop {
-            let page = subscriber.reader().read(&KeyFilter::all(), after, limits, &|| true)?;
+            let page = self.feeds.reader(tenant).read(&KeyFilter::all(), after, limits, &|| true)?;
             if page.through == after {
                 return Ok(revisions);
             }
@@ -192,9 +206,7 @@ fn changes_survive_a_restart() {
         assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![4, 5]));
         let page = fixture
             .feeds
-            .subscribe(ACME, 100)
-            .unwrap()
-            .reader()
+            .reader(ACME)
             .read(&KeyFilter::Prefix("k6".into()), 3, ALL, &|| true)
             .unwrap();
         assert_eq!(page.changes, [change(ACME, 6, large)]);
@@ -372,7 +384,7 @@ fn finds_the_revision_before_a_time() {
     for before in 0..5 {
         fixture.apply(batch(ACME, before, before + 1, 40_000));
     }
-    let before = |fixture: &Fixture, time_ms| fixture.feeds.subscribe(ACME, 100).unwrap().reader().revision_before(time_ms);
+    let before = |fixture: &Fixture, time_ms| fixture.feeds.reader(ACME).revision_before(time_ms);
     for (time_ms, revision) in [(0, 0), (1_000, 0), (1_001, 1), (3_000, 2), (3_500, 3), (5_000, 4), (9_000, 5)] {
         assert_eq!(before(&fixture, time_ms), Ok(revision), "{time_ms}");
     }
@@ -395,14 +407,14 @@ fn failed_write_does_not_end_cached_feeds() {
     std::fs::remove_dir_all(fixture.directory.path()).unwrap();
     std::fs::write(fixture.directory.path(), b"").unwrap();
     fixture.writer().reset(1, 1_000);
-    let mut subscriber = fixture.feeds.subscribe(ACME, 100).unwrap();
+    let mut subscriber = fixture.feeds.subscribe(ACME, KeyFilter::all(), 100).unwrap();
     fixture.apply(batch(ACME, 1, 3, 5));
     fixture.writer().flusher()();
-    let CacheRead::Page(page) = subscriber.read_cached(&KeyFilter::all(), 1, ALL) else {
+    let CacheRead::Page(page) = subscriber.read_cached(1, ALL) else {
         panic!("expected a cache hit")
     };
     assert_eq!(page.changes.iter().map(|change| change.revision).collect::<Vec<_>>(), [2, 3]);
-    assert_eq!(subscriber.read_cached(&KeyFilter::all(), 0, ALL), CacheRead::Behind);
+    assert_eq!(subscriber.read_cached(0, ALL), CacheRead::Behind);
     assert_eq!(
         subscriber.reader().read(&KeyFilter::all(), 0, ALL, &|| true),
         Err(Compacted { oldest: 1 })
@@ -422,14 +434,15 @@ fn failed_write_does_not_end_cached_feeds() {
 #[tokio::test]
 async fn cache_isolates_tenants_and_reports_lag() {
     let mut fixture = Fixture::new(LIMITS);
-    let mut subscriber = fixture.feeds.subscribe(ACME, 100).unwrap();
-    let mut quiet = fixture.feeds.subscribe(OTHER, 100).unwrap();
+    let mut subscriber = fixture.feeds.subscribe(ACME, KeyFilter::all(), 100).unwrap();
+    let mut quiet = fixture.feeds.subscribe(OTHER, KeyFilter::all(), 100).unwrap();
     fixture.feeds.0.cache().set_max_bytes(1_000);
-    assert!(matches!(quiet.read_cached(&KeyFilter::all(), 0, ALL), CacheRead::Page(_)));
-    subscriber.read_cached(&KeyFilter::all(), 0, ALL);
+    assert!(matches!(quiet.read_cached(0, ALL), CacheRead::Page(_)));
+    subscriber.read_cached(0, ALL);
     fixture.apply(batch(ACME, 0, 3, 5));
     subscriber.changed().await;
-    let CacheRead::Page(page) = subscriber.read_cached(&KeyFilter::Prefix("k2".into()), 0, ALL) else {
+    let mut narrow = fixture.feeds.subscribe(ACME, KeyFilter::Prefix("k2".into()), 100).unwrap();
+    let CacheRead::Page(page) = narrow.read_cached(0, ALL) else {
         panic!("expected a cache hit")
     };
     assert_eq!((page.changes.len(), page.through, page.is_last), (1, 3, true));
@@ -437,28 +450,97 @@ async fn cache_isolates_tenants_and_reports_lag() {
     assert!(sleeping.await.is_err(), "a subscriber is not woken for another tenant");
     fixture.apply(batch(ACME, 3, 19, 5));
     assert!(
-        matches!(subscriber.read_cached(&KeyFilter::all(), 3, ALL), CacheRead::Page(_)),
+        matches!(subscriber.read_cached(3, ALL), CacheRead::Page(_)),
         "the latest batch is cached regardless of its size"
     );
     fixture.apply(batch(ACME, 19, 20, 5));
-    assert_eq!(subscriber.read_cached(&KeyFilter::all(), 3, ALL), CacheRead::Behind);
-    let CacheRead::Page(page) = quiet.read_cached(&KeyFilter::all(), 0, ALL) else {
+    assert_eq!(subscriber.read_cached(3, ALL), CacheRead::Behind);
+    let CacheRead::Page(page) = quiet.read_cached(0, ALL) else {
         panic!("the quiet tenant has missed nothing")
     };
     assert_eq!((page.changes.len(), page.through), (0, 20));
     fixture.writer().wake_subscribers(OTHER);
     quiet.changed().await;
     // A snapshot is installed.
+    quiet.read_cached(20, ALL);
     fixture.writer().reset(50, 0);
     quiet.changed().await;
-    assert_eq!(quiet.read_cached(&KeyFilter::all(), 20, ALL), CacheRead::Behind);
+    assert_eq!(quiet.read_cached(20, ALL), CacheRead::Behind);
     assert_eq!(
         quiet.reader().read(&KeyFilter::all(), 20, ALL, &|| true),
         Err(Compacted { oldest: 50 })
     );
+    quiet.read_cached(50, ALL);
     fixture.writer = None;
     quiet.changed().await;
-    assert_eq!(quiet.read_cached(&KeyFilter::all(), 50, ALL), CacheRead::Closed);
+    assert_eq!(quiet.read_cached(50, ALL), CacheRead::Closed);
+}
+
+fn is_woken(subscriber: &Subscriber) -> bool {
+    subscriber.changed().now_or_never().is_some()
+}
+
+#[test]
+fn change_wakes_exactly_the_subscribers_that_select_it() {
+    // All words of up to three letters. Two of the letters have the same first byte.
+    let mut words = vec![String::new()];
+    for index in 0..13 {
+        words.extend(['a', 'é', 'ü'].map(|letter| format!("{}{letter}", words[index])));
+    }
+    let mut fixture = Fixture::new(LIMITS);
+    let mut rng = fastrand::Rng::with_seed(1);
+    for revision in 1..=200 {
+        let filters = words
+            .iter()
+            .flat_map(|word| [KeyFilter::Key, KeyFilter::Prefix].map(|filter| filter(word.as_str().into())));
+        let filters: Vec<_> = filters.filter(|_| rng.bool()).collect();
+        let subscribers: Vec<_> = filters.iter().map(|filter| fixture.caught_up(filter.clone())).collect();
+        // A subscriber that leaves does not take the signal of another with it.
+        filters.iter().for_each(|filter| drop(fixture.caught_up(filter.clone())));
+
+        let key = &words[rng.usize(1..words.len())];
+        fixture.write(key, revision);
+        let written = Change {
+            key: key.as_str().into(),
+            ..change(ACME, revision, 5)
+        };
+        for (filter, subscriber) in filters.iter().zip(&subscribers) {
+            assert_eq!(is_woken(subscriber), filter.selects(&written), "{filter:?} and {key}");
+        }
+    }
+}
+
+#[test]
+fn long_search_wakes_the_remaining_prefixes() {
+    for (misses, extra) in [(MAX_MISSES, 0), (MAX_MISSES + 3, 3)] {
+        let mut fixture = Fixture::new(LIMITS);
+        let subscribe = |prefix: String| fixture.caught_up(KeyFilter::Prefix(prefix.into()));
+        let others: Vec<_> = (1..=misses).map(|length| subscribe("b".repeat(length) + "a")).collect();
+        let selecting = subscribe("b".to_owned());
+        fixture.write(&"b".repeat(100), 1);
+        assert!(is_woken(&selecting));
+        assert_eq!(others.iter().filter(|other| is_woken(other)).count(), extra);
+    }
+}
+
+#[test]
+fn subscriber_skips_only_changes_that_it_does_not_select() {
+    let mut fixture = Fixture::new(LIMITS);
+    let mut subscriber = fixture.caught_up(KeyFilter::Key("own".into()));
+    fixture.apply(batch(ACME, 0, 10, 5));
+    assert_eq!(subscriber.skip_unselected(0), 10);
+
+    fixture.write("own", 11);
+    fixture.write("own", 12);
+    fixture.apply(batch(ACME, 12, 20, 5));
+    assert_eq!([0, 11].map(|after| subscriber.skip_unselected(after)), [10, 11]);
+
+    // A feed may deliver only a part of what it has read.
+    subscriber.read_cached(10, ALL);
+    assert_eq!([11, 12].map(|after| subscriber.skip_unselected(after)), [11, 20]);
+
+    fixture.writer().reset(50, 0);
+    assert_eq!(subscriber.skip_unselected(12), 20, "a snapshot may contain changes of the key");
 }
 
 #[test]
@@ -485,11 +567,16 @@ fn cache_evicts_the_oldest_changes_of_any_tenant() {
 #[test]
 fn feed_limit_is_per_tenant() {
     let fixture = Fixture::new(LIMITS);
-    let mut open: Vec<_> = (0..100).map(|_| fixture.feeds.subscribe(ACME, 100).unwrap()).collect();
-    assert_eq!(fixture.feeds.subscribe(ACME, 100).err(), Some(TooManyFeeds { limit: 100 }));
-    assert!(fixture.feeds.subscribe(OTHER, 100).is_ok());
+    let mut open: Vec<_> = (0..100)
+        .map(|_| fixture.feeds.subscribe(ACME, KeyFilter::all(), 100).unwrap())
+        .collect();
+    assert_eq!(
+        fixture.feeds.subscribe(ACME, KeyFilter::all(), 100).err(),
+        Some(TooManyFeeds { limit: 100 })
+    );
+    assert!(fixture.feeds.subscribe(OTHER, KeyFilter::all(), 100).is_ok());
     open.pop();
-    assert!(fixture.feeds.subscribe(ACME, 100).is_ok());
+    assert!(fixture.feeds.subscribe(ACME, KeyFilter::all(), 100).is_ok());
 }
 
 /// Only a tenant's own writes shorten its history, also across restarts.
@@ -520,9 +607,9 @@ fn busy_tenant_does_not_evict_other_history() {
             fixture.revisions(ACME, 0, ALL).is_err(),
             "the busy tenant has lost its oldest changes"
         );
-        let begins = fixture.feeds.subscribe(OTHER, 100).unwrap().reader().revision_before(500);
+        let begins = fixture.feeds.reader(OTHER).revision_before(500);
         assert_eq!(begins, Ok(0));
-        assert!(fixture.feeds.subscribe(ACME, 100).unwrap().reader().revision_before(3_000).is_err());
+        assert!(fixture.feeds.reader(ACME).revision_before(3_000).is_err());
         let used = fixture.feeds.used(OTHER);
         fixture.restart(last);
         fixture.feeds.0.cache().set_max_bytes(0);
@@ -666,10 +753,10 @@ fn segment_count_is_bounded() {
 #[test]
 fn large_batch_does_not_end_a_current_feed() {
     let mut fixture = Fixture::new(HistoryLimits { bytes: 0, ..LIMITS });
-    let mut subscriber = fixture.feeds.subscribe(ACME, 100).unwrap();
+    let mut subscriber = fixture.feeds.subscribe(ACME, KeyFilter::all(), 100).unwrap();
     for before in [0, 5] {
         fixture.apply(batch(ACME, before, before + 5, 8 << 20));
-        let CacheRead::Page(page) = subscriber.read_cached(&KeyFilter::all(), before, ALL) else {
+        let CacheRead::Page(page) = subscriber.read_cached(before, ALL) else {
             panic!("expected a cache hit")
         };
         assert_eq!(page.changes.len(), 5);

@@ -315,9 +315,9 @@ impl ChangeSink for HistoryWriter {
             }
         }
         let deleted = changes.deleted_tenants.clone();
-        let woken = self.shared.cache().add(changes);
-        for notify in woken {
-            notify.send_replace(());
+        let fired = self.shared.cache().add(changes);
+        for signal in fired {
+            signal.wake();
         }
         self.remove_tenants(&deleted);
     }

@@ -7,7 +7,8 @@ use tokio::time::Instant;
 use super::{credentials::TestTenant, *};
 use crate::{
     app::{Feed, FeedStart, tests::RevisionFormat},
-    changefeed::{KeyFilter, ReadLimits},
+    changefeed::{self, HistoryLimits, KeyFilter, ReadLimits},
+    state::{Change, ChangeBatch, ChangeKind, ChangeSink as _},
 };
 
 const NDJSON: &str = "application/x-ndjson";
@@ -69,6 +70,49 @@ async fn feed_text(client: &Client, query: &str, accept: &str) -> String {
         );
     }
     text
+}
+
+#[tokio::test]
+async fn idle_feed_needs_no_history_of_other_keys() {
+    let client = Client::new().await;
+    let app = &client.member.app;
+    let start = app.latest_view().revision();
+    // This history keeps only the latest batch.
+    let directory = tempfile::tempdir().unwrap();
+    let limits = HistoryLimits { bytes: 0, retention: None };
+    let (mut history, feeds) = changefeed::open(directory.path().to_owned(), limits, Box::new(app.views().clone()), start, 0);
+    feeds.set_cache_bytes(0);
+    let app = app.clone().with_feeds(feeds);
+    let principal = client.own_principal();
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    let opened = app.open_feed(&principal, "acme", KeyFilter::Key("own".into()), FeedStart::Now, deadline);
+    let mut feed = opened.await.unwrap();
+    feed.probe().await.unwrap();
+
+    for (key, revision) in ["a", "b", "c", "own"].into_iter().zip(start + 1..) {
+        let change = Change {
+            tenant: feed.admission().tenant().id,
+            key: key.into(),
+            revision,
+            time_ms: 0,
+            kind: ChangeKind::Delete,
+            header: Bytes::new(),
+            value: None,
+            replaces_expired: false,
+        };
+        history.prepare(ChangeBatch {
+            before: revision - 1,
+            after: revision,
+            time_ms: 0,
+            changes: vec![change],
+            deleted_tenants: Vec::new(),
+        });
+        history.publish();
+    }
+
+    let format = RevisionFormat::default();
+    let revisions = feed.next(LIMITS, deadline, &format).await.map(|page| format.revisions(&page));
+    assert_eq!(revisions.ok(), Some(vec![start + 4]));
 }
 
 #[tokio::test]

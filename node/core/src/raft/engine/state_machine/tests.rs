@@ -306,7 +306,6 @@ fn changes_are_published_once_after_a_full_disk() {
         fixture.machine.store_mut().fail_after = Some(fail_after);
         let entries: Vec<_> = (0..10).map(|n| entry(2 + n, put(&format!("k{n}"), 4 << 20))).collect();
         fixture.apply(&entries);
-        let follower = feeds.subscribe(tenant, 1).unwrap();
         let all = changefeed::ReadLimits {
             changes: 100,
             bytes: u64::MAX,
@@ -315,8 +314,8 @@ fn changes_are_published_once_after_a_full_disk() {
         let mut published = Vec::new();
         let mut through = revision;
         while through < 11 {
-            let page = follower
-                .reader()
+            let page = feeds
+                .reader(tenant)
                 .read(&changefeed::KeyFilter::all(), through, all, &|| true)
                 .unwrap();
             published.extend(page.changes.iter().map(|change| change.revision));

@@ -74,7 +74,7 @@ pub use watch::{KeyState, KeyWatch};
 pub mod raw {
     pub use super::{
         backoff::Backoff,
-        error::{require_success, send},
+        error::{require_success, send, tls_error},
         export_lines::{ExportError, ExportLine, ExportLines},
         retry::{Decision, Effect, Failure, Retry, retry_after},
     };

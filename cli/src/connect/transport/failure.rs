@@ -1,8 +1,7 @@
 //! Classifies the failure of a connection to the API server.
 
-use std::{error::Error as StdError, io, iter};
-
 use hyper_util::client::legacy;
+use kvfleet_client::data::raw::tls_error;
 use rustls::{AlertDescription as Alert, CertificateError};
 
 use super::route::Route;
@@ -48,12 +47,6 @@ pub fn of_unsent(error: &legacy::Error, route: &Route) -> Option<Error> {
         ),
     };
     Some(Error::new(kind, message))
-}
-
-fn tls_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a rustls::Error> {
-    // The source of an `io::Error` is not the error that it wraps, but that error's source.
-    let mut sources = iter::successors(Some(error), |&error| error.source());
-    sources.find_map(|source| source.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
 }
 
 fn explain(problem: &CertificateError) -> String {

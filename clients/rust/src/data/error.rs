@@ -1,6 +1,6 @@
 //! The error type of the data client, and what each error implies for retries and for the outcome of a write.
 
-use std::fmt;
+use std::{error::Error as StdError, fmt, io, iter};
 
 use kvfleet_api::{Code, Problem, error::Outcome};
 use reqwest::{RequestBuilder, Response};
@@ -9,6 +9,7 @@ use crate::tls::TlsError;
 
 /// Appended to an error message if the outcome of a write is unknown.
 const OUTCOME_HINT: &str = "; a write may have taken effect: read before you repeat it";
+const UNTRUSTED_HINT: &str = ": its certificate cannot be verified; check the endpoint, and the CA in ca.crt or KVFLEET_CA";
 const PROXY_LIMIT_HINT: &str = "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once";
 
 /// Error of a request to the data port.
@@ -41,7 +42,7 @@ pub enum Error {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The connection failed; a write may or may not have taken effect, unless the connection was never made.
-    #[error("the request to the server failed{}", if never_sent(.0) { "" } else { OUTCOME_HINT })]
+    #[error("the request to the server failed{}", transport_hint(.0))]
     Transport(#[from] reqwest::Error),
 }
 
@@ -99,6 +100,10 @@ impl Error {
         self
     }
 
+    pub(super) fn is_untrusted(&self) -> bool {
+        matches!(self, Error::Transport(error) if is_untrusted(error))
+    }
+
     pub(super) fn has_code(&self, code: Code) -> bool {
         matches!(self, Error::Refused(problem) if problem.code == code)
     }
@@ -123,6 +128,30 @@ impl Error {
             Error::BrokenOff | Error::TimedOut => true,
             Error::Read(ReadError(error)) => error.is_transient(),
         }
+    }
+}
+
+/// Returns the TLS error that has caused `error`.
+pub fn tls_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a rustls::Error> {
+    // The source of an `io::Error` is not the error that it wraps, but that error's source.
+    let mut causes = iter::successors(Some(error), |&error| match error.downcast_ref::<io::Error>() {
+        Some(wrapper) => Some(wrapper.get_ref()?),
+        None => error.source(),
+    });
+    causes.find_map(|cause| cause.downcast_ref())
+}
+
+fn is_untrusted(error: &reqwest::Error) -> bool {
+    matches!(tls_error(error), Some(rustls::Error::InvalidCertificate(_)))
+}
+
+fn transport_hint(error: &reqwest::Error) -> &'static str {
+    if is_untrusted(error) {
+        UNTRUSTED_HINT
+    } else if never_sent(error) {
+        ""
+    } else {
+        OUTCOME_HINT
     }
 }
 

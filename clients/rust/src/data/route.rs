@@ -85,6 +85,10 @@ impl Route {
         Ok(Route { origin, new_pool, state })
     }
 
+    pub(super) fn endpoint_count(&self) -> usize {
+        self.state.lock().endpoints.len()
+    }
+
     /// Returns an HTTP client to build requests with.
     pub(super) fn http(&self) -> reqwest::Client {
         self.state.lock().calls.clone()

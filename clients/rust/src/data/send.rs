@@ -96,6 +96,7 @@ impl Client {
         let mut send_timeout = true;
         // The error of the last attempt whose outcome is unknown.
         let mut uncertain = None;
+        let mut untrusted = 0;
         loop {
             let remaining = time_left().max(Duration::from_millis(1));
             if send_timeout
@@ -120,7 +121,10 @@ impl Client {
                 continue;
             }
 
-            let failure = Failure::new(&error, retry_after);
+            let mut failure = Failure::new(&error, retry_after);
+            // Each connection reads the CA again, so only another endpoint can help.
+            untrusted = if error.is_untrusted() { untrusted + 1 } else { 0 };
+            failure.is_temporary &= untrusted < self.route.endpoint_count();
             match retry.after(failure, time_left()) {
                 Decision::Wait(delay) => sleep(delay).await,
                 Decision::Unknown if failure.outcome != Outcome::Unknown => return Err(uncertain.unwrap_or(error)),

@@ -87,6 +87,16 @@ async fn certificate_must_match_the_ca_and_the_host() {
 }
 
 #[tokio::test]
+async fn wrong_ca_is_named_and_not_retried() {
+    let (other_ca, _) = certificate("127.0.0.1");
+    let (endpoint, _) = serve(certificate("127.0.0.1").1).await;
+    let client = Client::builder(&endpoint).ca_pem(other_ca).build().unwrap();
+    let hour = std::time::Duration::from_secs(3_600);
+    let result = tokio::time::timeout(hour / 60, client.with_retries(hour).delete("a")).await;
+    assert!(result.unwrap().unwrap_err().to_string().contains("KVFLEET_CA"));
+}
+
+#[tokio::test]
 async fn secret_prefers_tls_and_follows_a_rotation_of_the_ca() {
     let (old_ca, old) = certificate("127.0.0.1");
     let (new_ca, new) = certificate("127.0.0.1");

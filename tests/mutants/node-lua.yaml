@@ -37,8 +37,8 @@ check: [dev/pytest, tests/redis/test_scripts.py, -k, "share_no_child"]
 name: idle-children-have-no-memory-limit
 proves: the memory of idle children is bounded
 file: node/src/lua/pool.rs
-find: 'self.idle_bytes() > max_bytes'
-replace: 'self.idle_bytes() > 100 * max_bytes'
+find: 'self.idle_bytes() > memory::max_idle_bytes()'
+replace: 'self.idle_bytes() > 100 * memory::max_idle_bytes()'
 prepare: [[make, build]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, idle_children]
 ---

@@ -249,15 +249,21 @@ def test_failed_statement_keeps_the_child(node, client):
 
 
 def test_child_is_stopped_while_its_statement_runs(node, client):
-    child = start_child(node, client)
     client.mset({"a": "a" * 1500, "b": "b" * 1500})
-    states = set()
-    with ThreadPoolExecutor() as threads:
-        result = threads.submit(client.eval, "for i = 1, 3 do redis.call('lcs', 'a', 'b') end redis.call('get') while true do end", 0)
-        while not result.done():
-            states.update(stat(child)[:1])
-    assert "Wrong number" in str(result.exception())
-    assert "T" in states
+    script = "for i = 1, 3 do redis.call('lcs', 'a', 'b') end redis.call('get') while true do end"
+
+    # On a busy machine, the samples can miss one run.
+    def is_seen_stopped():
+        child = start_child(node, client)
+        states = set()
+        with ThreadPoolExecutor() as threads:
+            result = threads.submit(client.eval, script, 0)
+            while not result.done():
+                states.update(stat(child)[:1])
+        assert "Wrong number" in str(result.exception())
+        return "T" in states
+
+    wait_for("a stopped child", is_seen_stopped)
 
 
 def test_script_after_an_aborted_one_gets_its_own_reply(node):
@@ -420,8 +426,13 @@ def test_idle_children_take_a_fifth_of_the_memory_limit(tmp_path):
     with single_member(tmp_path, flags=["--memory-limit=320Mi"]) as node:
         for _ in range(45):
             with node.new_tenant().client() as client:
+                assert client.eval("return 1", 0) == 1
                 assert client.eval("return #ARGV[1]", 0, bytes(500_000)) == 500_000
         assert 48 << 10 < wait_for("the end of evicted children", idle_kibibytes) < 72 << 10
+
+        large = "local rows = {} for i = 1, 400000 do rows[i] = 'row' .. i end return #rows"
+        assert node.new_tenant().client().eval(large, 0) == 400_000
+        wait_for("the end of the children that a large one displaces", lambda: len(children(node)) <= 16)
 
 
 def test_script_leaves_no_thread_of_the_member_bound_to_one_cpu(node):

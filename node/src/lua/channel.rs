@@ -29,10 +29,16 @@ fn is_ready(pipe: &impl AsFd, events: PollFlags) -> bool {
     poll(&mut [PollFd::new(pipe, events)], Some(&timeout)) == Ok(1)
 }
 
+/// Ends the idle children that no longer fit.
+pub(super) type MakeRoom = Box<dyn Fn() + Send>;
+
 /// The pipes to and from a child. Reads and writes fail with `TimedOut` once the script exceeds a time limit.
 pub(super) struct Channel {
     pub(super) process: ChildProcess,
     pub(super) memory: ChildMemory,
+    make_room: MakeRoom,
+    /// The bytes written to the child, since the caller has last reset this.
+    pub(super) sent: usize,
     requests: PipeWriter,
     responses: PipeReader,
     pub(super) deadline: Instant,
@@ -46,7 +52,7 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    pub(super) fn open(deadline: Instant) -> io::Result<Self> {
+    pub(super) fn open(deadline: Instant, make_room: MakeRoom) -> io::Result<Self> {
         let (input, requests) = io::pipe()?;
         let (responses, output) = io::pipe()?;
         rustix::io::ioctl_fionbio(&requests, true)?;
@@ -54,6 +60,8 @@ impl Channel {
         Ok(Self {
             process: ChildProcess::start(input, output)?,
             memory: ChildMemory::default(),
+            make_room,
+            sent: 0,
             requests,
             responses,
             deadline,
@@ -101,7 +109,7 @@ impl Channel {
             return Ok(());
         }
         self.checked = now;
-        self.memory.check(&self.process);
+        self.memory.check(&self.process, &self.make_room);
         let Some(total) = self.process.cpu_time() else { return Ok(()) };
         let used = total.saturating_sub(*self.cpu_baseline.get_or_insert(total));
         if used >= SLOW_SCRIPT + self.commands * CPU_PER_COMMAND / 5 && !self.low_priority {
@@ -141,7 +149,9 @@ impl Read for Channel {
 
 impl Write for Channel {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.transfer(|channel| &channel.requests, PollFlags::OUT, |mut pipe| pipe.write(bytes))
+        let written = self.transfer(|channel| &channel.requests, PollFlags::OUT, |mut pipe| pipe.write(bytes))?;
+        self.sent += written;
+        Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {

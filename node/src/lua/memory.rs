@@ -17,8 +17,11 @@ const BYTES_PER_SLOT: u64 = 352 << 20;
 
 static SLOTS: LazyLock<Arc<SharePool>> = LazyLock::new(|| SharePool::budgeted(|budget| 1 + budget.requests / BYTES_PER_SLOT));
 
-/// Returns the limit of the memory of all idle children.
+/// Returns the limit of the memory of all idle children. They use the memory of a large child while there is none.
 pub(super) fn max_idle_bytes() -> u64 {
+    if SLOTS.held() > 0 {
+        return 2 * SMALL_BYTES;
+    }
     memory::limit().unwrap_or(DEFAULT_LIMIT) / 5
 }
 
@@ -34,7 +37,8 @@ pub(super) enum ChildMemory {
 }
 
 impl ChildMemory {
-    pub(super) fn check(&mut self, process: &ChildProcess) {
+    /// Calls `make_room` before the child continues in a slot.
+    pub(super) fn check(&mut self, process: &ChildProcess, make_room: impl FnOnce()) {
         if matches!(self, Self::Small) && process.private_bytes() > Some(SMALL_BYTES) {
             process.set_stopped(true);
             *self = Self::Waiting;
@@ -43,6 +47,7 @@ impl ChildMemory {
         if matches!(self, Self::Waiting)
             && let Some(_slot) = SLOTS.try_acquire(TenantId(process.pid.as_raw_pid().cast_unsigned()), 1)
         {
+            make_room();
             process.set_stopped(false);
             *self = Self::Large { _slot };
         }

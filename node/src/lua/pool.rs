@@ -2,7 +2,7 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    sync::{Condvar, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, MutexGuard, PoisonError},
     time::Instant,
 };
 
@@ -21,7 +21,7 @@ const MAX_RUNNING: usize = 8;
 
 /// The member's child processes: at most one per tenant. Eight run at a time, and callers wait in order of arrival.
 pub struct Sandboxes {
-    state: Locked<State>,
+    state: Arc<Locked<State>>,
     changed: Condvar,
     max_idle: usize,
 }
@@ -29,7 +29,7 @@ pub struct Sandboxes {
 impl Default for Sandboxes {
     fn default() -> Self {
         Self {
-            state: Locked::default(),
+            state: Arc::default(),
             changed: Condvar::new(),
             max_idle: FdBudget::current().idle_scripts,
         }
@@ -58,13 +58,11 @@ impl State {
         Some(self.idle.swap_remove(position).1)
     }
 
-    /// Ends random idle children until this one fits. If tenants take turns, the least recently used child is the next one needed.
-    fn add_idle(&mut self, tenant: u64, sandbox: Sandbox, max_idle: usize) {
-        let max_bytes = memory::max_idle_bytes().saturating_sub(sandbox.private_bytes());
-        while self.idle.len() >= max_idle.max(1) || self.idle_bytes() > max_bytes {
+    /// Ends random idle children until the others fit. If tenants take turns, the least recently used child is the next one needed.
+    fn trim_idle(&mut self, max_idle: usize) {
+        while self.idle.len() > max_idle.max(1) || self.idle_bytes() > memory::max_idle_bytes() {
             self.idle.swap_remove(RandomState::new().hash_one(()) as usize % self.idle.len());
         }
-        self.idle.push((tenant, sandbox));
     }
 
     fn idle_bytes(&self) -> u64 {
@@ -107,7 +105,7 @@ impl Sandboxes {
         let mut lease = self.acquire(tenant, deadline).ok_or(ScriptError::Busy)?;
         loop {
             let reused = lease.sandbox.is_some();
-            let mut sandbox = lease.sandbox.take().map_or_else(|| Sandbox::start(deadline), Ok)?;
+            let mut sandbox = lease.sandbox.take().map_or_else(|| self.start(deadline), Ok)?;
             sandbox.begin(deadline);
             let result = work(&mut sandbox);
             if reused && sandbox.ended_while_idle() {
@@ -119,6 +117,17 @@ impl Sandboxes {
             }
             return result;
         }
+    }
+
+    fn start(&self, deadline: Instant) -> Result<Sandbox, ScriptError> {
+        let state = Arc::downgrade(&self.state);
+        let max_idle = self.max_idle;
+        let make_room = move || {
+            if let Some(state) = state.upgrade() {
+                state.lock().trim_idle(max_idle);
+            }
+        };
+        Sandbox::start(deadline, Box::new(make_room))
     }
 
     fn acquire(&self, tenant: u64, deadline: Instant) -> Option<Lease<'_>> {
@@ -169,7 +178,8 @@ impl Drop for Lease<'_> {
         let mut state = self.pool.lock();
         state.running.retain(|tenant| *tenant != self.tenant);
         if let Some(sandbox) = self.sandbox.take() {
-            state.add_idle(self.tenant, sandbox, self.pool.max_idle);
+            state.idle.push((self.tenant, sandbox));
+            state.trim_idle(self.pool.max_idle);
         }
         self.pool.notify(&state);
     }

@@ -11,7 +11,7 @@ use kvfleet_redis::reply::Reply;
 
 use super::{
     affinity,
-    channel::{CHECK_INTERVAL, Channel},
+    channel::{CHECK_INTERVAL, Channel, MakeRoom},
     frame::{self, Kind},
     memory::{ChildMemory, SMALL_BYTES},
     script::{CHUNK_NAME, Cancellation, Script, ScriptError, error_reply},
@@ -20,8 +20,9 @@ use super::{
 
 /// Further commands extend the CPU limit only if the script reads new rows, which also postpones its deadline.
 const CREDITED_COMMANDS: u32 = 20_000;
-/// A child's memory is measured again after its scripts have taken this long. It can grow only a little meanwhile.
+/// A child's memory is measured again after its scripts have taken this long, or it has received this much.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(1);
+const MEASURE_BYTES: usize = 32 << 10;
 /// Queued statements run once they have this size, or after [`CHECK_INTERVAL`].
 const QUEUE_BYTES: usize = 64 << 10;
 
@@ -55,14 +56,14 @@ enum Progress {
 
 impl Sandbox {
     /// Starts a child, and waits until it is confined.
-    pub(super) fn start(deadline: Instant) -> Result<Self, ScriptError> {
+    pub(super) fn start(deadline: Instant, make_room: MakeRoom) -> Result<Self, ScriptError> {
         if !cfg!(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))) {
             return Err(ScriptError::Failed(
                 "scripts need a member that runs on Linux, on amd64 or arm64".to_owned(),
             ));
         }
-        let channel =
-            Channel::open(deadline).map_err(|error| ScriptError::Failed(format!("cannot start the process for scripts: {error}")))?;
+        let channel = Channel::open(deadline, make_room)
+            .map_err(|error| ScriptError::Failed(format!("cannot start the process for scripts: {error}")))?;
         let mut sandbox = Self {
             channel: BufReader::new(channel),
             disconnected: false,
@@ -84,9 +85,11 @@ impl Sandbox {
     /// Updates [`Self::private_bytes`] after a script.
     pub(super) fn end(&mut self) {
         self.unmeasured += self.began.elapsed();
-        if self.unmeasured >= MEASURE_INTERVAL {
+        let channel = self.channel.get_mut();
+        if self.unmeasured >= MEASURE_INTERVAL || channel.sent >= MEASURE_BYTES {
             self.unmeasured = Duration::ZERO;
-            self.private_bytes = self.channel.get_ref().process.private_bytes().unwrap_or(SMALL_BYTES);
+            channel.sent = 0;
+            self.private_bytes = channel.process.private_bytes().unwrap_or(SMALL_BYTES);
         }
     }
 

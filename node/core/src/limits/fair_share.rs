@@ -109,7 +109,7 @@ impl SharePool {
         Ok(share)
     }
 
-    pub(crate) fn held(&self) -> u64 {
+    pub fn held(&self) -> u64 {
         self.state.lock().held
     }
 

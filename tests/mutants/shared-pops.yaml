@@ -29,6 +29,6 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, stored_respons
 name: pops-share-an-unbounded-entry
 proves: a pop gets its own entry while the level does not bound what an entry reads
 file: node/core/src/raft/write/prepared.rs
-find: "if level < Level::SHARED_POPS"
-replace: "if level < Level::FLOOR"
+find: "level < Level::SHARED_POPS"
+replace: "level < Level::FLOOR"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, pops_share_entries]

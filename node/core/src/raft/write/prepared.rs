@@ -21,6 +21,8 @@ pub(crate) struct PreparedCommand {
     /// A proposal with a placeholder timestamp.
     bytes: Bytes,
     kind: Kind,
+    /// Whether the write may read far more than its own size, as a pop can.
+    reads_lists: bool,
     payer: Option<TenantId>,
     /// See [`ForwardCost::admitted_at`](super::forward_budget::ForwardCost::admitted_at).
     pub(super) admitted_at: Option<u64>,
@@ -55,6 +57,7 @@ impl PreparedCommand {
         PreparedCommand {
             bytes,
             kind: kind(command),
+            reads_lists: matches!(command, Command::Write(write) if write.all_operations().any(Operation::needs_own_entry)),
             payer: payer(command),
             admitted_at: None,
         }
@@ -66,12 +69,11 @@ impl PreparedCommand {
     }
 
     /// Returns the command as the leader queues it at this feature level.
-    pub(super) fn at_level(&self, command: &Command, level: Level) -> Self {
-        let kind = match command {
-            Command::Write(write) if level < Level::SHARED_POPS && write.all_operations().any(Operation::needs_own_entry) => {
-                Kind::Exclusive
-            }
-            _ => self.kind,
+    pub(super) fn at_level(&self, level: Level) -> Self {
+        let kind = if self.reads_lists && level < Level::SHARED_POPS {
+            Kind::Exclusive
+        } else {
+            self.kind
         };
         PreparedCommand { kind, ..self.clone() }
     }
@@ -97,7 +99,8 @@ impl PreparedCommand {
 
     /// The estimated time to log, replicate and apply the command.
     pub(super) fn cost(&self) -> Duration {
-        let records = u32::try_from(self.shared_records().unwrap_or(EXCLUSIVE_RECORDS)).unwrap_or(u32::MAX);
+        let floor = if self.reads_lists { EXCLUSIVE_RECORDS } else { 0 };
+        let records = u32::try_from(self.shared_records().unwrap_or(EXCLUSIVE_RECORDS).max(floor)).unwrap_or(u32::MAX);
         (RECORD_COST * records.max(MIN_RECORDS)).max(Duration::from_nanos(self.bytes.len() as u64 * BYTE_NANOS))
     }
 

@@ -227,7 +227,7 @@ impl WriteRouter {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
 
-        let mut prepared = prepared.at_level(command, self.core.views.peek().level());
+        let mut prepared = prepared.at_level(self.core.views.peek().level());
         loop {
             match self.enqueue(&prepared, deadline).await {
                 ProposeAttempt::Done(Ok(Response::Refused(Refusal::EntryFull))) => prepared.widen(),

@@ -153,6 +153,7 @@ def test_upload_continues_on_any_member_and_ignores_a_repeated_part(group, new_t
     for member, part in zip(group.members, parts, strict=True):
         assert [post(group, [part], tenant.name, member, upload="u").json()["imported"] for _ in range(2)] == [0, 0]
     assert (tenant.client().keys(), exported(group, tenant.name)[0]) == ([], {})
+    assert group.request("GET", "keys?count=true", tenant.name).json()["count"] == 0
     assert post(group, [last | {"key": "other"}], tenant.name, upload="u").status_code == 400
     assert post(group, [last], tenant.name, upload="v").status_code == 400
     assert post(group, [last], tenant.name, upload="u").json()["imported"] == 1

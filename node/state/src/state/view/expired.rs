@@ -1,14 +1,16 @@
 //! Queries about the expired records and old tombstones that `maintenance` has yet to remove. Every scan is bounded, because the expiry
 //! index interleaves all tenants.
 
+use std::ops::Bound;
+
 use super::View;
 use crate::{
     state::{
         maintenance::WorkLimit,
-        rows::{keys, tombstone::charge, usage::QuotaUsage},
+        rows::{keys, pages::draft_key, tombstone::charge, usage::QuotaUsage},
         tenants::TenantId,
     },
-    storage::{Direction, Keyspace, StoreError},
+    storage::{Direction, KeyRange, Keyspace, StoreError},
 };
 
 /// Limit on rows scanned to compute a tenant's usage: about 10 ms.
@@ -83,7 +85,19 @@ impl View {
     /// [`View::quota_usage_at`].
     pub fn record_count(&self, tenant: TenantId, now_ms: u64) -> Result<Option<u64>, StoreError> {
         let usage = self.quota_usage_at(tenant, self.effective_time(now_ms))?;
-        Ok((!usage.has_hidden && !usage.has_uncounted).then_some(usage.keys))
+        // The usage includes drafts, which no client sees.
+        let draft = |random| Bound::Included(keys::record(tenant, &draft_key(random)));
+        let drafts = KeyRange {
+            start: draft(0),
+            end: draft(u128::MAX),
+        };
+        let has_draft = self
+            .reader
+            .range(Keyspace::Records, drafts, Direction::Ascending)
+            .next()
+            .transpose()?
+            .is_some();
+        Ok((!usage.has_hidden && !usage.has_uncounted && !has_draft).then_some(usage.keys))
     }
 
     /// Returns a tenant's quota usage as counted so far. The keys may include records that expired very recently or in a large burst. No

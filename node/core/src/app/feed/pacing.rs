@@ -9,6 +9,8 @@ use tokio::time::Instant;
 const INTERVAL_PER_FEED: Duration = Duration::from_micros(200);
 /// Upper bound of the interval, and therefore of the added latency.
 const MAX_INTERVAL: Duration = Duration::from_millis(50);
+/// A read that finds no change under the feed's prefix writes nothing, and counts as this fraction of a page.
+const EMPTY_READ_DIVISOR: u32 = 8;
 /// A feed may run this far ahead of its rate, so that a short burst is not delayed.
 const BURST: Duration = Duration::from_millis(200);
 
@@ -43,8 +45,9 @@ impl Pacer {
         let interval = INTERVAL_PER_FEED.saturating_mul(u32::try_from(feeds).unwrap_or(u32::MAX));
         let interval = interval.min(MAX_INTERVAL);
         let cost = match progress {
-            Progress::Behind | Progress::Idle => Duration::ZERO,
+            Progress::Behind => Duration::ZERO,
             Progress::CaughtUp => interval,
+            Progress::Idle => interval / EMPTY_READ_DIVISOR,
         };
         self.empty_at = self.empty_at.max(Instant::now()) + cost;
         self.is_behind = progress == Progress::Behind;
@@ -95,7 +98,7 @@ mod tests {
     async fn quiet_single_and_lagging_feeds_never_wait() {
         for (progress, feeds, gap_ms) in [
             (Progress::CaughtUp, 100, 20),
-            (Progress::Idle, 100, 0),
+            (Progress::Idle, 100, 3),
             (Progress::CaughtUp, 1, 1),
             (Progress::Behind, 1_000, 0),
         ] {

@@ -20,7 +20,7 @@ pub struct Redis {
     /// The size above which a hash, set or sorted set is stored in pages, from 1 to 8Mi. Default 8Ki.
     ///
     /// A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value. If this field is
-    /// set, HSCAN, SSCAN and ZSCAN return every paged collection in parts.
+    /// set, HSCAN, SSCAN and ZSCAN return a collection above it in parts.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("redis.pageAbove", "1", "8Mi")))]
     pub page_above: Option<Quantity>,

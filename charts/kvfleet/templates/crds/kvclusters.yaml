@@ -1667,7 +1667,7 @@ spec:
                     description: |-
                       The size above which a hash, set or sorted set is stored in pages, from 1 to 8Mi. Default 8Ki.
 
-                      A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value. If this field is set, HSCAN, SSCAN and ZSCAN return every paged collection in parts.
+                      A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value. If this field is set, HSCAN, SSCAN and ZSCAN return a collection above it in parts.
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:

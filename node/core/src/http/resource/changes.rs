@@ -140,9 +140,10 @@ fn parse_limits(ctx: &RequestContext, query: &mut Query, format: FeedFormat) -> 
     let view = ctx.port.app.latest_view();
     let settings = view.settings();
     let changes = bounded(query, "limit", settings.scan_items.into(), MAX_PAGE_ITEMS)?;
+    let bytes = bounded(query, "max_bytes", settings.scan_bytes, MAX_PAGE_BYTES)?;
     let limits = ReadLimits {
         changes: usize::try_from(changes).unwrap_or(1),
-        bytes: bounded(query, "max_bytes", settings.scan_bytes, MAX_PAGE_BYTES)?,
+        bytes: bytes.saturating_sub(encoding::JSON_OVERHEAD as u64).max(1),
     };
     let max_wait = settings.long_poll_ms;
     let wait = match query.take("timeout")? {

@@ -46,11 +46,9 @@ impl EventFormat for FeedFormat {
     }
 
     fn size(&self, change: &Change, text: Option<&[u8]>) -> u64 {
-        match (self, text) {
-            (FeedFormat::Ndjson | FeedFormat::Sse, Some(text)) => text.len() as u64,
-            // Server-sent events are the longest format, so this also covers the comma between two changes of a JSON document.
-            _ => ByteCounter::count(|length| write(length, FeedFormat::Sse, change)),
-        }
+        let count = || ByteCounter::count(|length| write(length, *self, change));
+        let comma = u64::from(*self == FeedFormat::Json);
+        text.map_or_else(count, |text| text.len() as u64) + comma
     }
 }
 
@@ -133,15 +131,20 @@ pub(in crate::http) fn write_end(out: &mut impl Sink, format: FeedFormat, resume
 }
 
 fn write_fields(mut json: &mut dyn Sink, kind: &str, key: Option<&str>, revision: Option<u64>, time_ms: u64) {
-    json.put(format!("\"type\":\"{kind}\"").as_bytes());
+    json.put(b"\"type\":\"");
+    json.put(kind.as_bytes());
+    json.put(b"\"");
     if let Some(key) = key {
         json.put(b",\"key\":");
         Sink::put_json(&mut json, key);
     }
     if let Some(revision) = revision {
-        json.put(format!(",\"revision\":{revision}").as_bytes());
+        json.put(b",\"revision\":");
+        Sink::put_json(&mut json, &revision);
     }
-    json.put(format!(",\"time\":\"{}\"", time::format(time_ms)).as_bytes());
+    json.put(b",\"time\":\"");
+    json.put(time::format(time_ms).as_bytes());
+    json.put(b"\"");
 }
 
 /// Writes one object with these fields in the framing of `format`.

@@ -200,6 +200,18 @@ async fn shared_events_equal_unshared_ones_in_every_format() {
 }
 
 #[tokio::test]
+async fn poll_fills_max_bytes_without_exceeding_it() {
+    let client = Client::new().await;
+    let (since, _) = write_records(&client).await;
+    // A change takes less than 300 bytes, so these limits cover every remainder.
+    for max_bytes in (600..900).step_by(10).chain([20_000]) {
+        let query = format!("GET changes?since={since}&limit=1000&max_bytes={max_bytes}");
+        let length = client.run(&query).await.body.len();
+        assert!((max_bytes - 400..=max_bytes).contains(&length), "{length} of {max_bytes}");
+    }
+}
+
+#[tokio::test]
 async fn value_that_was_read_from_the_store_is_not_shared() {
     let client = Client::new().await;
     let since = client.call("PUT", "keys/a", &[], "v".repeat(5_000)).await.revision();

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Bytes of a JSON response besides its changes.
-const JSON_OVERHEAD: usize = 64;
+pub(super) const JSON_OVERHEAD: usize = 64;
 /// Time limit for encoding a large batch of changes, or for reading the initial record of a key.
 pub(super) const WORK_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -5,16 +5,25 @@ use std::iter::successors;
 
 /// The value of a register whose hash had only zeros in the 50 bits above the index.
 const SATURATED: usize = 51;
+/// Neighbouring registers are often equal. Each lane has its own counters, so that an increment does not wait for the previous one.
+const LANES: usize = 8;
 
-pub(crate) fn estimate(registers: &[u8]) -> i64 {
-    let mut histogram = [0_u32; SATURATED + 1];
-    for value in registers {
-        if let Some(count) = histogram.get_mut(usize::from(*value)) {
-            *count += 1;
+/// Counts the registers by value. Their number must be a multiple of [`LANES`].
+fn histogram(registers: &[u8]) -> [u32; SATURATED + 1] {
+    let mut counts = [[0; LANES]; 1 << u8::BITS];
+    for group in registers.as_chunks::<LANES>().0 {
+        for (lane, value) in group.iter().enumerate() {
+            if let Some(count) = counts.get_mut(usize::from(*value)).and_then(|lanes| lanes.get_mut(lane)) {
+                *count += 1;
+            }
         }
     }
+    std::array::from_fn(|value| counts.get(value).into_iter().flatten().sum())
+}
+
+pub(crate) fn estimate(registers: &[u8]) -> i64 {
     let size = registers.len() as f64;
-    let [empty, ordinary @ .., saturated] = histogram.map(f64::from);
+    let [empty, ordinary @ .., saturated] = histogram(registers).map(f64::from);
     if empty == size {
         return 0;
     }

@@ -377,7 +377,7 @@ async fn helm_test_passes_only_with_active_operator() -> Result<()> {
     Ok(())
 }
 
-/// Follows the steps of docs/operations/upgrade-the-chart.md.
+/// Follows the steps of docs/operations/upgrades.md.
 #[tokio::test]
 #[ignore = "slow"]
 async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {

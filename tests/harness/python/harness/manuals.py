@@ -7,11 +7,11 @@ from harness.programs import RELEASES, ROOT, output
 
 CURRENT = "main"
 PREVIOUS = list(RELEASES)[-1]
-UPGRADE_PAGE = "docs/operations/upgrades.md"
+UPGRADE_PAGE = "CHANGELOG.md"
 
 
 class UpgradeStep(NamedTuple):
-    """The edit that a step of the upgrade page asks of a user who has copied an example."""
+    """The edit that an upgrade step of the changelog asks of a user who has copied an example."""
 
     file: str
     old: str

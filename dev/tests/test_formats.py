@@ -1,4 +1,4 @@
-"""docs/internals/formats.md lists the same peer methods, keyspaces and numbered fields as the node's Rust sources."""
+"""The Rust sources have the fields of node/messages.txt, and the peer methods and keyspaces of docs/internals/formats.md."""
 
 import re
 from pathlib import Path
@@ -7,6 +7,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs/internals/formats.md").read_text(encoding="utf-8")
+SCHEMA = (ROOT / "node/messages.txt").read_text(encoding="utf-8")
 
 
 def read_sources():
@@ -74,10 +75,9 @@ def reply_kinds():
     return [(name, sorted({values[kind] for kind in kinds})) for name, kinds in sent if kinds]
 
 
-def page_definitions():
-    """In a text block, a definition starts with a capitalized name in the first column, and continues on indented lines."""
-    blocks = "\n".join(re.findall(r"^```text\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL))
-    definitions = re.findall(r"^([A-Z]\w*)( .*(?:\n .*)*)", blocks, re.MULTILINE)
+def schema_definitions():
+    """A definition starts with a capitalized name in the first column, and continues on indented lines."""
+    definitions = re.findall(r"^([A-Z]\w*)( .*(?:\n .*)*)", SCHEMA, re.MULTILINE)
     return [(name, numbered(re.sub(r"\([^)]*\)", "", body))) for name, body in definitions]
 
 
@@ -88,7 +88,7 @@ def page_table(heading):
 
 
 MESSAGES = macro_definitions() + prost_definitions() + refusal_definitions()
-DOCUMENTED = dict(page_definitions())
+DOCUMENTED = dict(schema_definitions())
 
 
 @pytest.mark.parametrize(("parse", "minimum"), [(macro_definitions, 45), (prost_definitions, 25), (reply_kinds, 8)])
@@ -105,18 +105,18 @@ def test_no_definition_or_field_escapes_the_patterns():
     assert tagged == len(re.findall(r"#\[prost\([^\]]*\btag\b", CODE))
 
 
-def test_the_page_has_each_definition_once_and_no_others():
-    assert sorted(name for name, _ in page_definitions()) == sorted(name for name, _ in MESSAGES + reply_kinds())
+def test_the_schema_has_each_definition_once_and_no_others():
+    assert sorted(name for name, _ in schema_definitions()) == sorted(name for name, _ in MESSAGES + reply_kinds())
 
 
 @pytest.mark.parametrize(("name", "fields"), MESSAGES, ids=[name for name, _ in MESSAGES])
 def test_fields_have_the_documented_numbers_and_names(name, fields):
-    assert sorted(DOCUMENTED.get(name, [])) == sorted(fields), f"update `{name}` in docs/internals/formats.md"
+    assert sorted(DOCUMENTED.get(name, [])) == sorted(fields), f"update `{name}` in node/messages.txt"
 
 
 @pytest.mark.parametrize(("name", "kinds"), reply_kinds(), ids=[name for name, _ in reply_kinds()])
 def test_replies_have_the_documented_kinds(name, kinds):
-    assert sorted(variant.split()[0] for variant in DOCUMENTED.get(name, [])) == kinds, f"update `{name}` in docs/internals/formats.md"
+    assert sorted(variant.split()[0] for variant in DOCUMENTED.get(name, [])) == kinds, f"update `{name}` in node/messages.txt"
 
 
 def test_peer_methods_have_the_documented_numbers():

@@ -96,7 +96,7 @@ impl Collections {
         self.check_group(stream.get("state").and_then(Value::as_object).cloned().unwrap_or_default())
     }
 
-    /// docs/api/redis-streams.md describes `state`. Its times are ignored.
+    /// docs/api/redis-collections.md describes `state`. Its times are ignored.
     fn check_group(&self, mut state: Map<String, Value>) -> Result<()> {
         for (_, value) in state.iter_mut().filter(|(name, _)| name.starts_with(['c', 'p'])) {
             *value.get_mut(1).context("a consumer or pending entry has no time")? = Value::Null;

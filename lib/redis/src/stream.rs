@@ -1,4 +1,4 @@
-//! The items of a stream. `elements` has the entries, and `index` has the state, in the layout of docs/api/redis-streams.md.
+//! The items of a stream. `elements` has the entries, and `index` has the state, in the layout of docs/api/redis-collections.md.
 //!
 //! To build a stream from outside, collect [`entry()`] for its elements, and [`Metadata::item`], [`Group::item`], [`Consumer::items`] and
 //! [`Pending::items`] for its state. Groups and consumers get their numbers from [`Metadata::allocate`].

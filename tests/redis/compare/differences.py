@@ -1,6 +1,6 @@
 """Everything that the comparison avoids or tolerates. Each entry gives one of these reasons:
 
-- Documented: a line of "Differences from Redis", "Scripts" or "Limits" in docs/api/redis.md, or of redis-streams.md or redis-tools.md.
+- Documented: a line of "Differences from Redis", "Scripts" or "Limits" in docs/api/redis.md, or of another docs/api/redis-*.md.
 - Unspecified: Redis does not define the result, or it depends on chance, the clock, the processor or how Redis stores a value.
 - Server: the value describes the server itself.
 - Newer: the option is from a later version of Redis.

@@ -5,6 +5,7 @@
 //! own response.
 
 pub(super) mod forward_budget;
+mod gather;
 mod in_flight;
 pub(super) mod prepared;
 pub(super) mod propose;

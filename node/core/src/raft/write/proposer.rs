@@ -1,7 +1,8 @@
 //! The task that batches queued commands into log entries and proposes them to openraft.
 //!
-//! With nothing in flight, a command is proposed immediately. Otherwise commands accumulate, so the busier the shard, the more writes share
-//! an entry, a flush, an append and a response. If entries wait long for the network or the disk, several are in flight (`pipeline_depth`).
+//! With nothing in flight, a command is proposed immediately, except after a large entry (`gather`). Otherwise commands accumulate, so the
+//! busier the shard, the more writes share an entry, a flush, an append and a response. If entries wait long for the network or the disk,
+//! several are in flight (`pipeline_depth`).
 //!
 //! Each priority has its own entries. Bulk entries are bounded while several tenants write, and followed by pauses while light tenants wait.
 
@@ -12,6 +13,7 @@ use openraft::{impls::ProgressResponder, raft::ClientWriteResult};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{
+    gather::Gather,
     in_flight::InFlight,
     prepared::{self, RECORD_COST},
     queue::{EntryLimit, MAX_ENTRY_BYTES, Priority, ProposalQueue, QueuedCommand, respond_all, timed_out},
@@ -54,6 +56,7 @@ impl Proposer {
         let mut leadership = self.core.leadership.subscribe();
         let mut light = InFlight::new(Arc::clone(&self.core.commit_latency));
         let mut bulk = InFlight::new(Arc::clone(&self.core.commit_latency));
+        let mut gather = Gather::default();
         let mut owed = Duration::ZERO;
         let mut paused_until = None::<Instant>;
         let mut timer = std::pin::pin!(sleep_until(Instant::now() + IDLE_SLEEP));
@@ -61,8 +64,9 @@ impl Proposer {
             let is_throttled = self.core.scheduler.throttle_level() > 0;
             let limit = self.entry_limit(is_throttled);
             paused_until.take_if(|until| !is_throttled || *until <= Instant::now());
+            let delayed_until = paused_until.or_else(|| gather.delay(|count| self.queue.has_at_least(Priority::Bulk, count)));
             // A throttled bulk entry lets the light one in flight finish, but not the next, which could starve it.
-            let may_start_bulk = paused_until.is_none() && (!is_throttled || light.has_capacity(limit));
+            let may_start_bulk = delayed_until.is_none() && (!is_throttled || light.has_capacity(limit));
             // Under the throttle, small entries are not pipelined. Light ones would never drain, and bulk ones would fill their pauses.
             let min_batch = |in_flight: &InFlight, has_capacity: bool| match (has_capacity, is_throttled) {
                 (true, _) => Some(1),
@@ -80,17 +84,21 @@ impl Proposer {
             if next < timer.deadline() || timer.is_elapsed() {
                 timer.as_mut().reset(next);
             }
+            let bulk_writes = bulk.commands();
             tokio::select! {
                 biased;
                 _ = light.complete_next(), if !light.is_empty() => {}
                 cost = bulk.complete_next(), if !bulk.is_empty() => {
+                    if bulk.is_empty() && !is_throttled {
+                        gather.completed(bulk_writes, self.queue.len(Priority::Bulk));
+                    }
                     // Pauses that are too short for a timer add up.
                     owed += self.core.scheduler.pause_after(cost.unwrap_or_default());
                     if owed >= NEGLIGIBLE {
                         paused_until = Some(Instant::now() + std::mem::take(&mut owed));
                     }
                 }
-                () = sleep_until(paused_until.unwrap_or(next)), if paused_until.is_some() => {}
+                () = sleep_until(delayed_until.unwrap_or(next)), if delayed_until.is_some() => {}
                 // The sender lives in the core.
                 _ = leadership.changed() => {
                     let now = *leadership.borrow_and_update();

@@ -203,6 +203,10 @@ impl ProposalQueue {
         backlog.wake_at.is_none()
     }
 
+    pub(super) fn len(&self, priority: Priority) -> usize {
+        priority.select(self.state.lock().backlogs.each_ref()).len
+    }
+
     /// Takes the commands of the next entry. Returns none if the queue is empty.
     pub(super) fn take(&self, priority: Priority, now: Instant, limit: EntryLimit) -> Vec<QueuedCommand> {
         let (batch, expired) = priority.select(self.state.lock().backlogs.each_mut()).take(now, limit);

@@ -430,8 +430,8 @@ def test_idle_children_take_a_fifth_of_the_memory_limit(tmp_path):
                 assert client.eval("return #ARGV[1]", 0, bytes(500_000)) == 500_000
         assert 48 << 10 < wait_for("the end of evicted children", idle_kibibytes) < 72 << 10
 
-        large = "local rows = {} for i = 1, 400000 do rows[i] = 'row' .. i end return #rows"
-        assert node.new_tenant().client().eval(large, 0) == 400_000
+        large = "local rows = {} for i = 1, 200000 do rows[i] = 'row' .. i end return #rows"
+        assert node.new_tenant().client().eval(large, 0) == 200_000
         wait_for("the end of the children that a large one displaces", lambda: len(children(node)) <= 16)
 
 

@@ -36,6 +36,16 @@ def test_info_follows_a_database_that_was_large_and_alone(tenant):
     assert other.set("a", 1) and keys() == {"db0": 1, "db1": 1199}
 
 
+def test_info_omits_the_keys_of_a_flushed_database(tenant):
+    client, other = tenant.client(), tenant.client(db=1)
+    # Keys with the same first character are hidden at once, and removed later.
+    for start in range(0, 9000, 3000):
+        assert client.mset({f"k{number}": 1 for number in range(start, start + 3000)})
+    assert other.mset(dict.fromkeys(range(1200), 1))
+    assert client.flushdb()
+    assert {name: counts["keys"] for name, counts in client.info("keyspace").items()} == {"db1": 1200}
+
+
 def test_info_of_two_large_databases_has_the_exact_sum(tenant):
     # Together they exceed the keys that one INFO reads.
     for database in (0, 1):

@@ -49,6 +49,11 @@ impl KeyCounts {
             }
             Ok::<_, Failure>(count)
         };
+        let exact_total = overlay.view.record_count(overlay.tenant.id, overlay.now_ms)?;
+        if exact_total.is_none() {
+            // The usage includes records that no client sees, such as those of a flushed database.
+            self.scanned_at = None;
+        }
         let is_known = match self.large.as_slice() {
             [only] => self.is_recent() && overlay.count_by_usage(only.database)?.is_some(),
             _ => false,
@@ -60,8 +65,12 @@ impl KeyCounts {
         }
         counts.extend(self.large.iter().cloned());
         counts.sort_by_key(|count| count.database);
-        let total = overlay.view.used(overlay.tenant.id, overlay.now_ms)?.keys;
         let counted: u64 = counts.iter().map(|count| count.keys).sum();
+        let total = match exact_total {
+            Some(total) => total,
+            None if counts.iter().all(|count| count.next.is_none()) => counted,
+            None => overlay.view.used(overlay.tenant.id, overlay.now_ms)?.keys,
+        };
         let largest = self.large.iter().rev().max_by_key(|count| (count.next.is_some(), count.keys));
         let field = |count: &KeyCount| {
             let is_largest = largest.is_some_and(|largest| largest.database == count.database);

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     fixtures::new_put,
-    raft::{MemberChange, pipeline_depth::MAX_SMALL_IN_FLIGHT},
+    raft::{Group, MemberChange, pipeline_depth::MAX_SMALL_IN_FLIGHT},
     state::{Command, Condition, Level, LevelSupport, ListEnd, OpResponse, Operation, Pop, Push, PutResult, Response, TenantId, Ttl},
 };
 
@@ -26,12 +26,10 @@ async fn max_batch_limits_entries_per_message() {
         let last = cluster.group(0).status().last_log_index;
         let lagging = cluster.add_blank().await;
         cluster.change(0, MemberChange::AddLearner(cluster.learner(lagging))).await;
-        cluster
-            .wait_for(lagging, "caught up", |group| group.status().last_log_index >= last)
-            .await;
-        let written = cluster.log_metrics(lagging);
-        assert!(written.entries >= ENTRIES, "{written:?}");
-        groups.push(written.groups);
+        // The status includes entries that the log has not yet written.
+        let has_written = |group: &Group| group.status().last_log_index >= last && cluster.log_metrics(lagging).entries >= ENTRIES;
+        cluster.wait_for(lagging, "caught up", has_written).await;
+        groups.push(cluster.log_metrics(lagging).groups);
     }
     let min_flushes = ENTRIES / MAX_SMALL_IN_FLIGHT as u64;
     assert!(groups[0] >= min_flushes, "one entry per message: {groups:?}");

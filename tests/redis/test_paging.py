@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import random
 
 from harness.programs import repeatedly, wait_for
 from harness.redis_group import RedisGroup, Tenant
@@ -49,6 +50,19 @@ def test_form_follows_the_size_in_both_directions(group, tenant):
         resize(client, size)
         assert len(group.request("GET", "keys/hash", tenant.name).content) == size
         assert paged_keys(group, tenant) == ({"hash"} if size > THRESHOLD else set()), size
+
+
+def test_intersections_and_differences_of_sets_of_any_sizes(tenant):
+    client, generator = tenant.client(), random.Random(1)
+    members = [generator.randbytes(generator.randint(1, 12)) for _ in range(3000)]
+    sets = {str(size): set(generator.sample(members, size)) for size in (0, 5, 300, 1000, 2000, 2900)}
+    for key, content in sets.items():
+        if content:
+            client.sadd(key, *content)
+    for keys in [*itertools.permutations(sets, 2), *(generator.sample(list(sets), 4) for _ in range(10))]:
+        first, *others = (sets[key] for key in keys)
+        assert set(client.sinter(keys)) == first.intersection(*others), keys
+        assert set(client.sdiff(keys)) == first.difference(*others), keys
 
 
 def test_transaction_on_120_hashes_of_400_kb_is_the_same_after_a_read_of_the_feed(tmp_path):

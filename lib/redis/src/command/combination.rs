@@ -1,7 +1,8 @@
 //! Unions, intersections and differences of sets and sorted sets. They read their inputs in order, so only the result takes memory.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
+use std::iter::Peekable;
 
 use crate::collection::Collection;
 use crate::keyspace::{Error, Keyspace};
@@ -10,6 +11,10 @@ use crate::value::Type;
 
 /// The memory of an input and its iterator.
 pub(super) const INPUT_BYTES: usize = 512;
+/// A search for one member costs about as much as reading this many in order.
+const SEARCH_COST: usize = 4;
+/// Limit on the other inputs that a filter reads in order, because each keeps a page in memory.
+const MAX_READERS: usize = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operator {
@@ -45,6 +50,23 @@ type Sink<'a> = &'a mut dyn FnMut(&mut dyn Keyspace, Item, f64) -> Result<(), Er
 /// An infinity times zero, and the sum of both infinities, count as zero.
 fn defined(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
+}
+
+/// Passes the members before `name`, and takes the one that has it.
+fn skip_to(
+    db: &mut dyn Keyspace,
+    members: &mut Peekable<impl Iterator<Item = Result<Item, Error>>>,
+    name: &[u8],
+) -> Result<Option<Item>, Error> {
+    while let Some(Ok(member)) = members.peek() {
+        match member.name()?.as_ref().cmp(name) {
+            Ordering::Less => db.spend(1)?,
+            Ordering::Equal => break,
+            Ordering::Greater => return Ok(None),
+        }
+        members.next();
+    }
+    members.next().transpose()
 }
 
 impl Aggregate {
@@ -139,15 +161,25 @@ impl Combination {
 
     fn filter_first(&self, db: &mut dyn Keyspace, sink: Sink) -> Result<(), Error> {
         let (first, others) = self.inputs.split_first().ok_or_else(Error::syntax)?;
+        let max_length = SEARCH_COST * first.members.len().min(self.limit);
+        let mut readers: Vec<_> = others
+            .iter()
+            .take(MAX_READERS)
+            .map(|other| (other.members.len() <= max_length).then(|| other.members.iter().peekable()))
+            .collect();
         let mut count = 0;
         'members: for member in first.members.iter() {
             db.spend(1)?;
             let member = member?;
             let name = member.name()?;
             let mut total = defined(first.score(&member)?);
-            for other in others {
+            for (index, other) in others.iter().enumerate() {
                 db.spend(1)?;
-                match (self.operator, other.members.find(&name)?) {
+                let found = match readers.get_mut(index) {
+                    Some(Some(reader)) => skip_to(db, reader, &name)?,
+                    _ => other.members.find(&name)?,
+                };
+                match (self.operator, found) {
                     (Operator::Intersection, Some(found)) => total = self.aggregate.apply(total, other.score(&found)?),
                     (Operator::Difference, None) => {}
                     _ => continue 'members,

@@ -197,6 +197,13 @@ impl Batch {
             let usage = self.usage(tenant);
             // A deleted tenant keeps its usage row while it has tombstones to remove.
             let keep_row = self.tables.is_in_use(tenant) || usage.tombstones > 0;
+            if !keep_row && usage.unowned == 0 {
+                // The hints of a deleted tenant would keep its chunk of the table in memory.
+                self.tables.usage.change(tenant, |usage| {
+                    usage.tombstones_from_ms = 0;
+                    usage.unowned_from = 0;
+                });
+            }
             let usage = keep_row.then(|| usage.encode());
             self.rows.change(Keyspace::Usage, keys::usage(tenant), usage);
         }

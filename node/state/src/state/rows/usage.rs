@@ -2,9 +2,9 @@
 //!
 //! A view must keep its own counters while later batches change them, and a batch touches few tenants. The table is therefore split into
 //! copy-on-write chunks: a clone copies only pointers, and a batch copies the chunks that it modifies. Tenant ids are sequential, so the
-//! chunk is found by division.
+//! chunk is found by division. Ids are never reused, so a chunk is removed when all its counters are zero.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use kvfleet_api::{tenant::TenantLimits, usage::Used};
@@ -12,7 +12,7 @@ use kvfleet_api::{tenant::TenantLimits, usage::Used};
 use crate::state::codec::{DecodeError, fields};
 use crate::state::tenants::TenantId;
 
-const TENANTS_PER_CHUNK: usize = 64;
+const TENANTS_PER_CHUNK: u32 = 64;
 
 /// The counters of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -100,23 +100,26 @@ impl QuotaUsage {
 /// The counters of all tenants. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageTable {
-    chunks: Vec<Arc<[Usage; TENANTS_PER_CHUNK]>>,
+    /// By the first id of the chunk.
+    chunks: BTreeMap<u32, Arc<[Usage; TENANTS_PER_CHUNK as usize]>>,
 }
 
 impl UsageTable {
     pub(crate) fn get(&self, tenant: TenantId) -> Usage {
-        let (chunk, offset) = locate(tenant);
+        let (first, offset) = locate(tenant);
         self.chunks
-            .get(chunk)
+            .get(&first)
             .and_then(|chunk| chunk.get(offset))
             .copied()
             .unwrap_or_default()
     }
 
-    /// Iterates in id order over all storage ids, including those of deleted tenants and staged transfers.
+    /// Iterates in id order over the storage ids, including those of deleted tenants and staged transfers. May skip an id whose counters
+    /// are all zero.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (TenantId, Usage)> {
-        let all = self.chunks.iter().flat_map(|chunk| chunk.iter()).copied();
-        (0..).map(TenantId).zip(all)
+        self.chunks
+            .iter()
+            .flat_map(|(first, chunk)| (*first..=u32::MAX).map(TenantId).zip(chunk.iter().copied()))
     }
 
     /// Iterates in id order over the tenants after `last` that have tombstones, including deleted tenants.
@@ -126,20 +129,23 @@ impl UsageTable {
     }
 
     pub(crate) fn change(&mut self, tenant: TenantId, change: impl FnOnce(&mut Usage)) {
-        let (chunk, offset) = locate(tenant);
-        if self.chunks.len() <= chunk {
-            self.chunks
-                .resize_with(chunk + 1, || Arc::new([Usage::default(); TENANTS_PER_CHUNK]));
-        }
-        if let Some(usage) = self.chunks.get_mut(chunk).and_then(|chunk| Arc::make_mut(chunk).get_mut(offset)) {
-            change(usage);
+        let (first, offset) = locate(tenant);
+        let empty = || Arc::new([Usage::default(); TENANTS_PER_CHUNK as usize]);
+        let chunk = Arc::make_mut(self.chunks.entry(first).or_insert_with(empty));
+        let Some(usage) = chunk.get_mut(offset) else { return };
+        change(usage);
+
+        let is_zero = |usage: &Usage| *usage == Usage::default();
+        if is_zero(usage) && chunk.iter().all(is_zero) {
+            self.chunks.remove(&first);
         }
     }
 }
 
-fn locate(tenant: TenantId) -> (usize, usize) {
-    let id = tenant.0 as usize;
-    (id / TENANTS_PER_CHUNK, id % TENANTS_PER_CHUNK)
+/// Returns the first id of the tenant's chunk, and the tenant's offset in it.
+fn locate(tenant: TenantId) -> (u32, usize) {
+    let offset = tenant.0 % TENANTS_PER_CHUNK;
+    (tenant.0 - offset, offset as usize)
 }
 
 #[cfg(test)]
@@ -149,15 +155,29 @@ mod tests {
     #[test]
     fn clone_is_unaffected_by_later_changes() {
         let mut table = UsageTable::default();
+        table.change(TenantId(1), |usage| usage.bytes = 1);
         table.change(TenantId(200), |usage| usage.bytes = 5);
         let before = table.clone();
         table.change(TenantId(200), |usage| usage.bytes = 9);
         assert_eq!(before.get(TenantId(200)).bytes, 5);
         assert_eq!(table.get(TenantId(200)).bytes, 9);
         assert_eq!(table.get(TenantId(u32::MAX)), Usage::default());
-        assert!(
-            Arc::ptr_eq(before.chunks.first().unwrap(), table.chunks.first().unwrap()),
-            "untouched chunks are shared"
-        );
+        assert!(Arc::ptr_eq(&before.chunks[&0], &table.chunks[&0]), "untouched chunks are shared");
+    }
+
+    #[test]
+    fn deleted_tenants_leave_no_chunks() {
+        let mut table = UsageTable::default();
+        let kept = [TenantId(1), TenantId(700)];
+        for tenant in (1..1_000).map(TenantId) {
+            table.change(tenant, |usage| usage.tombstones = 5);
+            if !kept.contains(&tenant) {
+                table.change(tenant, |usage| *usage = Usage::default());
+            }
+        }
+
+        assert_eq!(table.chunks.len(), kept.len());
+        let listed: Vec<_> = table.with_tombstones(None).map(|(tenant, _)| tenant).collect();
+        assert_eq!(listed, kept);
     }
 }

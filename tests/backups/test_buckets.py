@@ -170,21 +170,21 @@ def test_old_increments_are_not_listed(site, bucket):
     seconds = time.monotonic() - started
     assert (len(listing), len(listing["t0"]["points"])) == (TENANTS + 1, 1)
 
-    def object_listings(requests):
-        """Omits the listings of shards and timelines, which run concurrently with the first write."""
-        return sum(request.verb == "LIST" and "delimiter" not in request.target for request in requests)
-
     bucket.requests.clear()
     site.run("restore", "--tenant=acme", "--dry-run")
-    restore = object_listings(bucket.requests)
+    restore = sum(request.verb == "LIST" for request in bucket.requests)
     bucket.requests.clear()
     with site.background("run", "--once"):
         wait_for("the first write", lambda: any(request.verb == "PUT" for request in bucket.requests))
     verbs = [request.verb for request in bucket.requests]
-    resume = object_listings(bucket.requests[: verbs.index("PUT")])
+    # The agent also lists shards and timelines, concurrently with its first write.
+    targets = [request.target for request in bucket.requests[: verbs.index("PUT")] if request.verb == "LIST"]
+    resume = sum("delimiter" not in target or timeline.rpartition("/")[2] in target for target in targets)
     print(f"LIST requests: {restore} to restore, {resume} to resume; `list` took {seconds:.1f} s")
     # One request returns 1,000 names. The notes and the increments are listed once. Just after a write, the tenants are listed twice.
-    assert max(restore, resume) <= 4 + (4 * TENANTS * copies + newest) // 1000
+    pages = (4 * TENANTS * copies + newest) // 1000
+    assert restore <= 7 + pages
+    assert resume <= 4 + pages
 
     # For an early time, the listing also ends early. The export then fails, because the objects of t0 are empty.
     bucket.requests.clear()

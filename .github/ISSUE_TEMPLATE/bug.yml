@@ -1,21 +1,21 @@
-name: Something is wrong
-description: It does not do what the documentation says, or it fails.
+name: Bug report
+description: kvfleet fails, or differs from its documentation.
 labels: [bug]
 body:
   - type: markdown
     attributes:
-      value: A way around a token, a quota or a tenant's border? Do not write it here. SECURITY.md says how to report it.
+      value: Do not report a vulnerability here. Follow SECURITY.md instead.
   - type: textarea
     id: what
     attributes:
       label: What happened, and what did you expect?
-      description: With the error document or the message of the condition, word for word.
+      description: Include the exact error response or condition message.
     validations: {required: true}
   - type: textarea
     id: how
     attributes:
-      label: How can it be seen again?
-      description: Manifests and calls, as few as possible. Leave out tokens and values.
+      label: Steps to reproduce
+      description: Give minimal manifests and requests, without tokens or values.
   - type: textarea
     id: state
     attributes:

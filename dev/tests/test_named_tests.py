@@ -1,39 +1,41 @@
-"""dev/lint/named-tests rejects a feature or a threat whose test is missing."""
+"""dev/lint/named-tests rejects a threat or a mutant whose test is missing."""
 
 import subprocess
 from pathlib import Path
 
 import pytest
 
-ROW = "| 1 | read | works | [page](page.md) | `reads`, `a.rs` |\n"
+THREAT = "| theft | lock | `reads`, `a.rs` |"
+
+
+def lint(root, threats):
+    """Returns the errors for a repository that has the test `reads` in `a.rs`."""
+    subprocess.run(["git", "init", "--quiet", root], check=True)
+    (root / "SECURITY.md").write_text(f"## Threats and their tests\n| threat | defence | tests |\n{threats}\n")
+    (root / "a.rs").write_text("fn reads() {}")
+    result = subprocess.run([Path(__file__).parents[1] / "lint/named-tests", root], check=False, capture_output=True, text=True)
+    assert result.returncode == bool(result.stderr)
+    return result.stderr
+
+
+def test_threat_with_existing_tests_is_accepted(tmp_path):
+    assert lint(tmp_path, THREAT) == ""
 
 
 @pytest.mark.parametrize(
-    ("features", "threat", "expected"),
+    ("threats", "expected"),
     [
-        (ROW + "| 2 | fly | planned | | |", "`reads`", "1 / 2 features"),
-        (ROW.replace("reads", "gone"), "`reads`", "error: tests/features.md, row 1: gone does not exist"),
-        ("| 1 | read | works | page | |", "`reads`", "error: tests/features.md, row 1: name a test"),
-        ("| 1 | read | works | | `reads` |", "`reads`", "error: tests/features.md, row 1: add a link"),
-        (ROW.replace("works", "done"), "`reads`", "error: tests/features.md, row 1: use the state"),
-        (ROW + ROW, "`reads`", "error: tests/features.md, row 1: a row needs"),
-        (ROW, "`gone`", "error: SECURITY.md, theft: gone does not exist"),
-        ("", "`reads`", "error: the table"),
+        (THREAT.replace("reads", "gone"), "error: SECURITY.md, theft: gone does not exist"),
+        ("| theft | lock | |", "error: SECURITY.md, theft: name a test"),
+        ("", "error: SECURITY.md has no table of threats"),
     ],
 )
-def test_named_tests(tmp_path, features, threat, expected):
-    subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
-    (tmp_path / "tests").mkdir(exist_ok=True)
-    (tmp_path / "tests/features.md").write_text(features)
-    (tmp_path / "SECURITY.md").write_text(f"## Threats and their tests\n| threat | defence | tests |\n| theft | lock | {threat} |\n")
-    (tmp_path / "a.rs").write_text("fn reads() {}")
-    result = subprocess.run([Path(__file__).parents[1] / "lint/named-tests", tmp_path], check=False, capture_output=True, text=True)
-    assert (result.stdout + result.stderr).startswith(expected)
-    assert result.returncode == expected.startswith("error")
+def test_threat_without_a_test_is_rejected(tmp_path, threats, expected):
+    assert lint(tmp_path, threats).startswith(expected)
 
 
 @pytest.mark.parametrize("stale", ["gone", "a::a"])
 def test_stale_filter_of_a_mutant_is_named(tmp_path, stale):
     (tmp_path / "tests/mutants").mkdir(parents=True)
     (tmp_path / "tests/mutants/a.yaml").write_text(f'check: [cargo, test, --, --nocapture, "a::read", "{stale}"]')
-    test_named_tests(tmp_path, ROW, "`reads`", f"error: tests/mutants/a.yaml: no test matches {stale}")
+    assert lint(tmp_path, THREAT).startswith(f"error: tests/mutants/a.yaml: no test matches {stale}")

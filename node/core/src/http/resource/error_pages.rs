@@ -101,8 +101,8 @@ mod tests {
             assert_eq!(first, format!("# {}", code.as_str()), "the title");
             assert!(page.contains(&format!("Status {status}")), "{first}: the status");
             assert!(
-                page.contains("## What to do") && page.contains("```"),
-                "{first}: the remedy and an example"
+                page.contains("## Causes") && page.contains("## What to do"),
+                "{first}: the causes and the remedy"
             );
         }
     }

@@ -1,6 +1,6 @@
 //! Canonical forms of a JSON body: texts that do not depend on its member order, white space or string escapes. Numbers keep their digits.
 //!
-//! Hashes of these forms are stored, so a form must never change. Each imitates the output of common clients. Members of release 5c8ae2d
+//! Hashes of these forms are stored, so a form must never change. Each imitates the output of common clients. Members of release 0.2.0
 //! hash a body as it was sent, so they recognise the retry of a request that was sent in one of these forms.
 
 use std::collections::BTreeMap;

@@ -68,7 +68,7 @@ impl Payload<'_> {
 
 /// The ids under which a request may be cached; empty without a key. A new request is cached under the first.
 ///
-/// They differ in the content hash: one for each canonical form, and one for the request as it was sent, which release 5c8ae2d stores.
+/// They differ in the content hash: one for each canonical form, and one for the request as it was sent, which release 0.2.0 stores.
 #[derive(Debug)]
 pub(in crate::http) struct RequestIds(Vec<RequestId>);
 
@@ -165,7 +165,7 @@ fn content_hashes(method: &Method, path: &str, query: Option<&str>, headers: &He
     };
     let bodies = forms.iter().map(String::as_bytes).chain(forms.is_empty().then_some(body));
     let mut contents: Vec<u128> = bodies.map(|body| content_hash(method, path, &relevant, &params, body)).collect();
-    // Any retry finds a canonical hash. If the hash as sent is one, it is the best to store: members of 5c8ae2d find it too.
+    // Any retry finds a canonical hash. If the hash as sent is one, it is the best to store: members of 0.2.0 find it too.
     match contents.iter().position(|content| *content == as_sent) {
         Some(position) => contents.swap(0, position),
         None => contents.push(as_sent),
@@ -222,7 +222,7 @@ mod tests {
         assert!(parsed(&"k".repeat(255)).is_some() && parsed(&"k".repeat(256)).is_none());
     }
 
-    /// The hash of 5c8ae2d is written out here: it is stored, and both releases must compute the same.
+    /// The hash of 0.2.0 is written out here: it is stored, and both releases must compute the same.
     #[test]
     fn previous_release_hash_is_found_and_usually_stored() {
         let headers = [(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))]

@@ -1,6 +1,9 @@
 //! Explains why a kvbackup pod is not created, scheduled or started.
 
-use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
+use k8s_openapi::{
+    api::{batch::v1::Job, core::v1::Pod},
+    jiff::Timestamp,
+};
 use kube::ResourceExt;
 
 use super::outcome::truncated;
@@ -9,6 +12,15 @@ use crate::{
     runtime::context::Context,
 };
 
+/// Covers the kubelet's first retries of a mount.
+const STARTUP_SECONDS: i64 = 15;
+
+/// Whether the pod is so new that its symptoms prove no problem. Its certificate is written while it starts, so its first mount may fail.
+pub fn is_new(pod: &Pod) -> bool {
+    let created = pod.creation_timestamp();
+    created.is_some_and(|created| Timestamp::now().as_second() - created.0.as_second() < STARTUP_SECONDS)
+}
+
 /// Returns the reason why the pod does not run, if one is known. It lists events if the pod's status shows none, as for a missing Secret.
 pub async fn pod(context: &Context, pod: &Pod) -> Option<String> {
     let namespace = pod.namespace().unwrap_or_default();
@@ -16,6 +28,7 @@ pub async fn pod(context: &Context, pod: &Pod) -> Option<String> {
     let cause = match state(pod) {
         PodState::Running => None,
         PodState::Blocked(cause) => Some(cause),
+        PodState::Starting if is_new(pod) => None,
         PodState::Starting => latest_warning(context, &namespace, "Pod", &name, pod.metadata.uid.as_deref()).await,
     };
     cause.map(|cause| truncated(&format!("pod {name}: {cause}")))

@@ -1,5 +1,7 @@
 //! Executes a [`Step`]. Caches can lag, so a Job is created only after reads from the API server.
 
+use std::io::ErrorKind;
+
 use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
 use kube::{Api, ResourceExt, api::ListParams, core::Selector};
 use kvfleet_crds::{
@@ -24,6 +26,7 @@ use crate::{
         job::{self, is_starting},
         network_policy,
         outcome::JobOutcome,
+        poll::PollError,
         repository_ca::RepositoryCa,
     },
     runtime::{caches::workloads::WorkloadCaches, context::Context, key::key},
@@ -83,7 +86,11 @@ async fn follow(context: &Context, observed: &Observed, job: &Job, pod: &Pod, st
         let message = format!("shard 0 must record that the pod {} may run: {}", pod.name_any(), chain(&error));
         return Outcome::Blocked(Blocker::waiting(message));
     }
-    Outcome::Running(state.progress.get(pod).await)
+    Outcome::Running(match state.progress.get(pod).await {
+        // A container runs before its program listens.
+        Err(PollError::Connect(ErrorKind::ConnectionRefused)) if diagnose::is_new(pod) => Err(PollError::NotRunning),
+        progress => progress,
+    })
 }
 
 /// Finds the Tenants without data before the completion is recorded, because they would then be created empty.

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, bail, ensure};
+use k8s_openapi::jiff::Timestamp;
 use kvfleet_api::backup::{EXIT_REFUSED, POD_UID_VARIABLE, approval_note};
 use serde_json::{Value, json};
 
@@ -268,6 +269,32 @@ async fn wait_for_approval(run: &TestRun<'_>, job: &Value, pod: &str) -> Result<
     let approval = approval(run, job, pod).await?;
     run.wait_for("a note for the pod", &|state| approval(state).is_some()).await?;
     approval(&run.state.borrow()).context("the note is gone")
+}
+
+/// The cluster's controller writes the Job's certificate while the pod starts, so a healthy pod can have such an event.
+#[tokio::test]
+async fn warning_of_a_pod_is_reported_only_if_it_does_not_start_soon() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::new(&fleet, 0).await?;
+    let spec = start_cluster(&run, json!({})).await?;
+    run.create(RESTORE, "undo", spec).await?;
+    let job = wait_for_job(&run, "undo", 0).await?;
+
+    let before_creation = Timestamp::now().as_second();
+    let path = create_pod(&run, &job).await?;
+    let pod = run.rest.call("GET", &path, &Value::Null).await?;
+    let event = json!({
+        "apiVersion": "v1", "kind": "Event", "metadata": { "name": "mount", "namespace": run.namespace },
+        "type": "Warning", "reason": "FailedMount", "message": "secret not found", "lastTimestamp": format!("{:.0}", Timestamp::now()),
+        "involvedObject": { "apiVersion": "v1", "kind": "Pod", "namespace": run.namespace, "name": pod.name(), "uid": pod.uid() },
+    });
+    let events = format!("/api/v1/namespaces/{}/events", run.namespace);
+    run.rest.call("POST", &events, &event).await?;
+
+    wait_for_reason(&run, "undo", "PodBlocked", "secret not found").await?;
+    let age = Timestamp::now().as_second() - before_creation;
+    ensure!(age >= 15, "the pod was reported as blocked after {age} s");
+    Ok(())
 }
 
 #[tokio::test]

@@ -300,10 +300,10 @@ impl ConditionInputs {
         let yes = |reason, message: String| Observation::new(ConditionType::DEGRADED, true, reason, message);
         let failures = || [&self.failure, &self.settings_failure].into_iter().flatten();
         if let Some((reason, failure)) = failures().find_map(|failure| Some((failure.degraded_reason?, failure))) {
-            return yes(reason, failure.message.clone());
+            return yes(reason, self.with_blockers(failure.message.clone()));
         }
         if let Some(failure) = failures().find(|failure| !failure.is_pending && self.failing_for >= DEGRADED_AFTER) {
-            return yes(Reason::APPLY_FAILED, not_applied(failure));
+            return yes(Reason::APPLY_FAILED, self.with_blockers(not_applied(failure)));
         }
         if let Some(stuck) = &self.stuck {
             return yes(Reason::ROLLOUT_STUCK, self.with_missing(stuck));
@@ -322,21 +322,15 @@ impl ConditionInputs {
         if let Some((Reason::VOLUME_CHANGE_BLOCKED, message)) = &self.volume_problem {
             return yes(Reason::VOLUME_CHANGE_BLOCKED, self.with_missing(message));
         }
-        let blocked = format_blockers(&self.blockers);
         if self.formation == Formation::Formed && !self.missing.is_empty() {
             let missing = match self.missing.as_slice() {
                 [pod] => format!("{pod} is missing or not ready"),
                 pods => format!("{} are missing or not ready", pods.join(", ")),
             };
-            let message = if blocked.is_empty() {
-                missing
-            } else {
-                format!("{missing}; {blocked}")
-            };
-            return yes(Reason::MEMBER_MISSING, message);
+            return yes(Reason::MEMBER_MISSING, self.with_blockers(missing));
         }
-        if !blocked.is_empty() {
-            return yes(Reason::POD_BLOCKED, blocked);
+        if !self.blockers.is_empty() {
+            return yes(Reason::POD_BLOCKED, format_blockers(&self.blockers));
         }
         if self.formation == Formation::Formed && !self.unreachable.is_empty() {
             return if self.any_responded {
@@ -392,6 +386,15 @@ impl ConditionInputs {
             Some((source, _)) => (ConditionStatus::False, source.reason, source),
         };
         Observation::new(ConditionType::READY, status, reason, source.message.clone())
+    }
+
+    /// A pod that cannot run may be the cause of an outage, so no other problem hides it.
+    fn with_blockers(&self, message: String) -> String {
+        if self.blockers.is_empty() {
+            message
+        } else {
+            format!("{message}; {}", format_blockers(&self.blockers))
+        }
     }
 
     fn with_missing(&self, message: &str) -> String {

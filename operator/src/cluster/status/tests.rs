@@ -674,6 +674,23 @@ fn shard_does_not_become_converged_without_a_leader() {
 }
 
 #[test]
+fn invalid_field_does_not_hide_blocked_pods() {
+    let mut case = healthy();
+    case.outcome.error = Some(Error::InvalidSpec {
+        field: "monitoring.podMonitor",
+        problem: "there are no PodMonitors".to_owned(),
+    });
+    case.outcome.blockers = vec![PodBlocker {
+        pod: "prod-s0-0".to_owned(),
+        cause: "no node fits".to_owned(),
+    }];
+
+    assert_eq!(case.conditions()[3], "False InvalidSpec");
+    let message = case.message(ConditionType::READY);
+    assert!(message.ends_with("there are no PodMonitors; prod-s0-0: no node fits"), "{message}");
+}
+
+#[test]
 fn pod_blockers_are_reported() {
     let mut case = healthy();
     case.observed.status.shards.clear();

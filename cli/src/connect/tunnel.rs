@@ -277,7 +277,7 @@ impl Forwarder {
             }
             Ok(Err(error)) => match call.error(&error) {
                 denied if denied.kind == ErrorKind::Denied => denied,
-                _ => Error::unavailable(format!("the port-forward to pod {pod} failed: {error}")),
+                other => Error::unavailable(format!("the port-forward to pod {pod} failed: {other}")),
             },
             Err(_) => Error::unavailable(format!("the port-forward to pod {pod} did not open within {limit:?}")),
         };

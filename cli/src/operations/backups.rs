@@ -79,7 +79,10 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     let (scope, place) = match &cluster {
         Some(cluster) => (Scope::Namespace(&namespace), format!("of {}", cluster::label(cluster))),
         None if args.all_namespaces => (Scope::AllNamespaces, "in any namespace".to_owned()),
-        None => (Scope::Namespace(&namespace), format!("in namespace {namespace:?}")),
+        None => (
+            Scope::Namespace(&namespace),
+            format!("in namespace {namespace:?}; if a Tenant's cluster is in another namespace, add -t TENANT"),
+        ),
     };
 
     let (backups, mut standbys) = tokio::join!(

@@ -38,6 +38,10 @@ def restores(prod):
     return json.loads(prod.api.kubectl("get", "kvrestores", "-n", prod.namespace, "-o", "json"))["items"]
 
 
+def test_namespace_without_a_backup_says_how_to_find_that_of_a_tenant(viewer):
+    assert "add -t TENANT" in viewer("backups").stderr
+
+
 def test_backups_shows_lag_points_drills_and_problems(kv, viewer, prod, api, namespace):
     failed = [condition("Current", False, "AccessDenied", "rejected\nfake line"), condition("Verified", False, "DrillFailed", "job-3")]
     offsite = backup("offsite", "other", conditions=failed, behindSince=ago(hours=9))

@@ -139,7 +139,9 @@ def test_relay_serves_all_commands_and_opens_no_member(api, namespace, storage, 
     stateful_set, role = (next(one for one in chart if one["kind"] == kind) for kind in ("StatefulSet", "Role"))
     api.apply(storage, stateful_set, role, core("ServiceAccount", "default"))
     api.kubectl("create", "rolebinding", "team", "-n", storage, "--role=demo-relay", f"--group=system:serviceaccounts:{namespace}")
-    assert "port-forward to pod demo-relay-0 failed" in wait_for("the binding", lambda: unless_denied(team("get", "a", code=None))).stderr
+    failure = wait_for("the binding", lambda: unless_denied(team("get", "a", code=None))).stderr
+    assert "port-forward to pod demo-relay-0 failed" in failure
+    assert "Status {" not in failure
 
     (port,) = free_ports(1)
     member = group.members[0]

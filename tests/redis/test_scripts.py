@@ -230,12 +230,18 @@ def test_loaded_code_gets_the_replies_of_its_commands(client):
 
 @pytest.mark.parametrize("prefix", ["", "unpack({})"])
 def test_member_answers_only_commands_whose_reply_is_used(node, client, prefix):
+    # The counter of the process would include the writes of a child that ends meanwhile, as a slow one does.
+    def writes_by_thread():
+        counts = {}
+        for counters in Path(f"/proc/{node.members[0].process.pid}/task").glob("*/io"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                counts[counters] = int(re.search(r"syscw: (\d+)", counters.read_text())[1])
+        return counts
+
     def writes(assignment):
-        counters = Path(f"/proc/{node.members[0].process.pid}/io")
-        before = counters.read_text()
+        before = writes_by_thread()
         client.eval(f"{prefix}\nfor i = 1, 1000 do {assignment} redis.call('echo', i) end", 0)
-        first, last = (int(re.search(r"syscw: (\d+)", text)[1]) for text in (before, counters.read_text()))
-        return last - first
+        return sum(count - before.get(thread, 0) for thread, count in writes_by_thread().items())
 
     assert writes("") < 500 < writes("local reply =")
 

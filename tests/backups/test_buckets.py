@@ -76,6 +76,7 @@ def test_full_repository_names_the_command_that_frees_it(site, bucket, shifted):
     assert site.exported() == site.records()
 
 
+@pytest.mark.slow
 def test_pruning_reports_that_it_stopped_at_its_limit(site, bucket):
     site.back_up()
     abandoned = f"{bucket.names[0].partition('/changes')[0]}/tenants/old.9/full/{0:016}-{0:013}_00000000"

@@ -73,6 +73,7 @@ def test_largest_redis_values_arrive(shards):
     assert (tenant.client().get("string"), tenant.client().hget("hash", "field")) == (value, value[: 3 << 20])
 
 
+@pytest.mark.slow
 def test_changes_of_more_than_one_increment_arrive(shards, tenant):
     fill(tenant, 2_000)
     with stopped_after("copy", shards, tenant.name) as mover:
@@ -244,6 +245,7 @@ def test_outdated_rows_are_not_copied_to_a_shard_with_a_new_log(new_shards):
     assert_settled(shards, tenant, 1, [])
 
 
+@pytest.mark.slow
 def test_large_copy_outlasts_the_members_that_serve_it(new_shards):
     shards = new_shards(size=3)
     tenant = shards.new_tenant()

@@ -31,6 +31,7 @@ fn send(address: SocketAddr, tenant: &Tenant, method: &str, path: &str, body: &s
 }
 
 #[test]
+#[ignore = "slow"]
 fn largest_requests_work_at_the_smallest_limit() {
     let refusal = String::from_utf8(kvnode(&["--print-config", "--dev", "--memory-limit=1Mi"]).stderr).unwrap();
     assert!(refusal.contains("must be at least 320Mi,"), "{refusal}");

@@ -137,6 +137,14 @@ def test_forbidden_part_is_named_and_the_rest_is_shown(kv_as, api, namespace):
     assert "list kvbackups" in fact(text, "Backups")
 
 
+def test_member_with_little_data_is_not_shown_as_empty(kv, api, namespace):
+    small = shard("prod", ready=2)
+    small["members"][2]["storageUsed"] = "0"
+    api.apply(namespace, cluster("prod", shards=[small]))
+    members = kv("members", "-o", "json").json()["items"]
+    assert [member["storageBytes"] for member in members] == [256 << 20, 256 << 20, None]
+
+
 def test_missing_cluster_is_not_found(kv):
     assert "-A" in kv("status", code=3).stderr
     for name in ("status", "members", "top", "support-bundle"):

@@ -136,7 +136,8 @@ fn summarise_shard(shard: &ShardStatus, spec: &KvClusterSpec) -> ShardSummary {
             voter: member.voter,
             ready: Some(member.ready),
             note: note.map(str::to_owned),
-            storage_bytes: bytes(member.storage_used.as_ref()),
+            // The status rounds down to 1% of the volume, so 0 would look like a member that has lost its data.
+            storage_bytes: bytes(member.storage_used.as_ref()).filter(|used| *used > 0),
             free_bytes: bytes(member.storage_room.as_ref()),
             ..MemberSummary::default()
         }

@@ -25,7 +25,7 @@ MACOS_TARGETS := demo demo-local run member cli images push cluster-up cluster-d
 ifeq ($(SYSTEM),Linux)
 include dev/make/test.mk
 # The programs are compiled while the cluster starts.
-DEMO_START := --jobs --output-sync cluster-up build
+DEMO_START := --jobs cluster-up build
 else
 UNSUPPORTED := $(filter-out help $(MACOS_TARGETS),$(MAKECMDGOALS))
 $(if $(UNSUPPORTED),$(error "make $(UNSUPPORTED)" is not available on $(SYSTEM). These targets work on macOS: $(MACOS_TARGETS). The others need Linux))

@@ -1,5 +1,6 @@
 //! The memory, threads, file descriptors and CPU time of the process, which storage shares with the layers above it.
 
+pub mod allocator;
 pub mod cgroup;
 mod cpu_limit;
 pub mod descriptors;

@@ -5,6 +5,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use kvfleet_node_state::resources::allocator;
 use tokio::{runtime::Handle, task::JoinHandle};
 
 use super::runtimes;
@@ -36,7 +37,9 @@ where
 
 /// Runs `work` on the blocking thread pool. Fails if it panics or the runtime is shutting down.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)
+    tokio::task::spawn_blocking(allocator::collecting(work))
+        .await
+        .map_err(io::Error::other)
 }
 
 /// Runs a future on a dedicated OS thread, where it may block. Must be called within a runtime.

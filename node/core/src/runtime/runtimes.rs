@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use kvfleet_node_state::resources::threads;
+use kvfleet_node_state::resources::{allocator, threads};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// The openraft core is a single task that all other Raft work waits for. A second thread would add a cross-thread wakeup per
@@ -92,6 +92,7 @@ fn build_named(name: &'static str, builder: &mut Builder) -> io::Result<Runtime>
     let next = AtomicUsize::new(0);
     builder
         .enable_all()
+        .on_thread_park(allocator::collect)
         .thread_name_fn(move || format!("{name}-{}", next.fetch_add(1, Ordering::Relaxed)))
         .build()
 }

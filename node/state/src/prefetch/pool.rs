@@ -11,7 +11,7 @@ use std::{
 
 use tokio::sync::oneshot;
 
-use crate::locked::Locked;
+use crate::{locked::Locked, resources::allocator};
 
 const MIN_THREADS: usize = 2;
 const MAX_THREADS: usize = 32;
@@ -217,6 +217,7 @@ impl<T: Send + 'static> Pool<T> {
                 let started = Instant::now();
                 let more = target.map(&self.read).unwrap_or_default();
                 let took = started.elapsed().min(MAX_SAMPLE);
+                allocator::collect();
                 state = self.state.lock();
                 // A target that yields more targets was decoded or scanned, so its time is not that of one read.
                 if more.is_empty() {

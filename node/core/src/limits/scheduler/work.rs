@@ -15,6 +15,7 @@ use std::{
 };
 
 use futures::task::AtomicWaker;
+use kvfleet_node_state::resources::allocator;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     sync::oneshot,
@@ -175,11 +176,11 @@ pub fn current_tenant() -> Option<TenantId> {
 pub fn charged<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let account = CURRENT_SLICE.with_borrow(|slice| slice.as_ref().map(|slice| Arc::clone(&slice.account)));
     let meter = OffloadedMeter::for_current_request();
-    move || match (meter, account) {
+    allocator::collecting(move || match (meter, account) {
         (Some(meter), Some(account)) => meter.run(|| run_sliced(account, false, work)),
         (Some(meter), None) => meter.run(|| run_alone(BLOCKING_PRECISION, work)),
         (None, _) => work(),
-    }
+    })
 }
 
 /// Ends the current slice of long work if its time is up, and blocks until a heavy tenant may continue. Does nothing while tenants do not

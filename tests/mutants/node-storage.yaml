@@ -153,3 +153,10 @@ file: node/state/src/storage/write_back/committer.rs
 find: "let is_durable = outcome.is_ok();"
 replace: "let is_durable = !matches!(outcome, Err(StoreError::Write { .. }));"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::engine::state_machine::tests::persisted_end"]
+---
+name: pooled-threads-keep-their-pages
+proves: a pooled thread releases the pages that other threads have emptied
+file: node/state/src/resources/allocator.rs
+find: "mimalloc::collect(false);"
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "resources::allocator::"]

@@ -10,11 +10,13 @@ fn pages() -> i64 {
 
 #[test]
 fn pages_that_another_thread_has_emptied_are_released_after_the_next_job() {
-    // Each of these sizes has its own page.
+    // The text of the statistics needs pages too, from the first call on.
+    pages();
+    let baseline = pages();
     let sizes = [12, 16, 20, 24, 32, 40, 48, 64];
     let results = collecting(|| sizes.map(|kib| Vec::<u8, _>::with_capacity_in(kib << 10, MiMalloc)))();
     std::thread::spawn(|| drop(results)).join().unwrap();
-    let before = pages();
+    assert!(pages() > baseline);
     collecting(|| std::thread::sleep(COLLECTION_INTERVAL))();
-    assert!(before - pages() >= sizes.len() as i64, "{before} pages, and then {}", pages());
+    assert_eq!(pages(), baseline);
 }

@@ -1,14 +1,14 @@
 //! Keeps pooled threads from holding memory that they no longer use (docs/internals/adr/0012).
 //!
 //! mimalloc gives each thread its own pages. A block that another thread frees stays in its page until the owner collects it, which
-//! mimalloc does after a number of allocations, or when the owner exits. A thread with few large jobs keeps several MiB for minutes.
+//! mimalloc does after a number of allocations, or when the owner exits. A thread with few large jobs can keep several MiB.
 
 use std::{
     cell::Cell,
     time::{Duration, Instant},
 };
 
-/// A collection visits all pages of the thread, so it is too slow for every job.
+/// A collection visits all pages of the thread, so it does not follow every job.
 const COLLECTION_INTERVAL: Duration = Duration::from_millis(100);
 
 thread_local! {
@@ -20,7 +20,7 @@ pub fn collect() {
     let now = Instant::now();
     if now - LAST_COLLECTION.get() >= COLLECTION_INTERVAL {
         LAST_COLLECTION.set(now);
-        // A forced collection would also return all free memory to the kernel at once, which doubles the page faults.
+        // A forced collection would also return all free memory to the kernel at once, which causes more page faults.
         mimalloc::collect(false);
     }
 }

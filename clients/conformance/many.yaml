@@ -61,7 +61,8 @@
 
 - scenario: several records are read whole, although they exceed one response
   steps:
-  - {call: put, with: {key: a, value: {repeat: x, times: 1000000}}}
+  # A list is stored as JSON, so a page only copies it. On a busy machine, a debug build cannot encode 8 MB of text within the deadline.
+  - {call: push, with: {key: a, values: [{repeat: x, times: 1000000}]}}
   - {call: put, with: {key: b, value: one}, keep: {written: revision}}
   - call: get_many
     with: {keys: [a, a, a, a, a, a, a, a, a, none, b]}

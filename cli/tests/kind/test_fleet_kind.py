@@ -125,7 +125,10 @@ def test_bundle_has_the_log_of_a_crashed_container(command, kind_demo, tmp_path)
         kind.kubectl("wait", "-n", namespace, "pod/crashing", "--timeout=3m", "--for=jsonpath={.status.containerStatuses[0].lastState.terminated}")
 
         def has_previous_log():
-            path = tmp_path / kv("support-bundle", "-o", "json", code=8).json()["file"]
+            # Between two restarts, a log can be missing.
+            done = kv("support-bundle", "-o", "json", code=None)
+            assert done.code == (8 if done.json()["missing"] else 0)
+            path = tmp_path / done.json()["file"]
             files = read_bundle(path)
             path.unlink()
             return "no-such-flag" in files.get("pods/crashing/kvnode.previous.log", "")

@@ -61,12 +61,15 @@ def test_tenant_above_its_quota_can_delete_more_than_it_writes(node, execute):
     assert wire.pipeline("DBSIZE", "GET marker", "GET new") == [":9", b"done", b"v" * 100]
 
 
-def test_cache_is_within_its_quota_after_each_write(node, execute):
+def test_cache_is_within_its_quota_after_each_write(node, execute, request):
     tenant = node.new_tenant(quotaKeys=1_000, eviction="LeastRecentlyUsed")
     wire = Wire(tenant)
     wire("SET oldest v")
 
     for prefix in "abc":
+        if request.node.callspec.id == "long":
+            # After the commit, the leader's maintenance may evict first. It takes the coldest record, even if the write has named it.
+            wire("GET oldest")
         assert execute(wire, "TYPE oldest", set_keys(prefix, 999)) == ["+string", "+OK"]
         assert sorted(wire("KEYS *")) == [*(b"%s%04d" % (prefix.encode(), number) for number in range(999)), b"oldest"]
     assert execute(wire, "TYPE oldest", set_keys("d", 1_000)) == "-OOM"

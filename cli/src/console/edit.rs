@@ -5,7 +5,7 @@ mod draft;
 
 use kvfleet_api::{Code, header};
 use kvfleet_client::data::{self, Client};
-use maud::Markup;
+use maud::Html;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 
@@ -75,8 +75,8 @@ pub enum Reply {
     Done { notice: String, location: String },
 }
 
-impl From<Markup> for Reply {
-    fn from(markup: Markup) -> Self {
+impl From<Html> for Reply {
+    fn from(markup: Html) -> Self {
         let dialog = markup.into_string();
         Reply::Dialog { dialog }
     }

@@ -1,7 +1,7 @@
 //! The forms of the edit dialogs. A submit button's value is the next action.
 
 use kvfleet_client::data::Record;
-use maud::{Markup, html};
+use maud::{Html, html};
 use similar::{ChangeTag, DiffOp, TextDiff};
 
 use super::draft::{DIFF_TIMEOUT, Draft, Encoding, Stored};
@@ -13,7 +13,7 @@ use crate::{
 
 pub const LISTED_KEYS: u32 = 5;
 
-fn form(title: &str, subject: Option<&str>, body: &Markup, buttons: &Markup) -> Markup {
+fn form(title: &str, subject: Option<&str>, body: &Html, buttons: &Html) -> Html {
     html! {
         form autocomplete="off" {
             header {
@@ -28,7 +28,7 @@ fn form(title: &str, subject: Option<&str>, body: &Markup, buttons: &Markup) -> 
 }
 
 /// The HTML parser drops a line feed at the start of a `textarea`, so one is added.
-fn draft_fields(draft: &Draft) -> Markup {
+fn draft_fields(draft: &Draft) -> Html {
     html! {
         input type="hidden" name="revision" value=(draft.revision);
         input type="hidden" name="encoding" value=(draft.encoding.name());
@@ -36,7 +36,7 @@ fn draft_fields(draft: &Draft) -> Markup {
     }
 }
 
-pub fn create(folder: &str) -> Markup {
+pub fn create(folder: &str) -> Html {
     let body = html! {
         label.field { "Key" input.mono name="key" value=(folder) required spellcheck="false" autofocus; }
         .field-row {
@@ -60,7 +60,7 @@ pub fn create(folder: &str) -> Markup {
     )
 }
 
-pub fn edit(key: &str, draft: &Draft) -> Markup {
+pub fn edit(key: &str, draft: &Draft) -> Html {
     let body = html! {
         @if draft.encoding == Encoding::Json { .editor-tools {
             span.tag.primary { "JSON" }
@@ -78,7 +78,7 @@ pub fn edit(key: &str, draft: &Draft) -> Markup {
     form("Edit value", Some(key), &body, &buttons)
 }
 
-pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
+pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Html> {
     let value = draft.to_bytes(&current.value)?;
     let is_conflict = !draft.is_based_on(current);
     if value == current.value && !is_conflict {
@@ -118,7 +118,7 @@ pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
     Ok(form("Review changes", Some(key), &body, &buttons))
 }
 
-pub fn ttl(key: &str, current: &Stored) -> Markup {
+pub fn ttl(key: &str, current: &Stored) -> Html {
     let body = html! {
         input type="hidden" name="revision" value=(current.revision);
         p { @match &current.expires_at {
@@ -136,7 +136,7 @@ pub fn ttl(key: &str, current: &Stored) -> Markup {
     form("Edit TTL", Some(key), &body, &buttons)
 }
 
-pub fn delete(key: &str, current: &Stored) -> Markup {
+pub fn delete(key: &str, current: &Stored) -> Html {
     let body = html! {
         input type="hidden" name="revision" value=(current.revision);
         p { "This deletes revision " (current.revision) " of the key, with its value of " (bytes(current.size)) "." }
@@ -145,7 +145,7 @@ pub fn delete(key: &str, current: &Stored) -> Markup {
     form("Delete this key?", Some(key), &body, &buttons)
 }
 
-pub fn delete_range(tenant: &str, prefix: &str, total: u64, first: &[Record]) -> Markup {
+pub fn delete_range(tenant: &str, prefix: &str, total: u64, first: &[Record]) -> Html {
     let body = html! {
         p { "This deletes " strong { (count(total, "key")) } " of " (tenant) ", and any that are written with this prefix before you confirm." }
         @if !first.is_empty() {
@@ -166,7 +166,7 @@ pub fn delete_range(tenant: &str, prefix: &str, total: u64, first: &[Record]) ->
 const CONTEXT_LINES: usize = 3;
 
 /// Shows the changed lines of a value, and marks the changed part of a replaced line.
-fn render_diff(old: &str, new: &str) -> Markup {
+fn render_diff(old: &str, new: &str) -> Html {
     let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(old, new);
     let number = |index: Option<usize>| index.map(|index| (index + 1).to_string()).unwrap_or_default();
     let rows = |operation: &DiffOp| {
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn only_the_changed_part_of_a_line_is_marked() {
-        let html = render_diff("same\né=4;é\n", "same\né=16;é\n").0;
+        let html = render_diff("same\né=4;é\n", "same\né=16;é\n").into_string();
         assert!(
             html.contains("é=<mark>4</mark>;é") && html.contains("é=<mark>16</mark>;é"),
             "{html}"

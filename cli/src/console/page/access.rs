@@ -8,7 +8,7 @@ use kvfleet_crds::{
     tenant::{Grant, GrantState},
     variant_name,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
     output::escape,
 };
 
-pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Html {
     let caller = data.caller(tenant);
     let object = data.tenant_object(tenant);
     let subtitle = html! { @match &caller.value {
@@ -59,7 +59,7 @@ pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
     }
 }
 
-fn rule(scopes: &[impl Serialize], prefix: &str) -> Markup {
+fn rule(scopes: &[impl Serialize], prefix: &str) -> Html {
     let scopes: Vec<_> = scopes.iter().map(|scope| variant_name(scope).to_lowercase()).collect();
     html! { span.tag.rule {
         (scopes.join(", ")) " "
@@ -67,11 +67,11 @@ fn rule(scopes: &[impl Serialize], prefix: &str) -> Markup {
     } }
 }
 
-fn admin() -> Markup {
+fn admin() -> Html {
     html! { span.tag.primary { "admin: all keys and accounts" } }
 }
 
-fn permissions(permissions: &Permissions) -> Markup {
+fn permissions(permissions: &Permissions) -> Html {
     html! { span.tags {
         @if permissions.admin { (admin()) }
         @for one in &permissions.rules { (rule(&one.scopes, &one.prefix)) }
@@ -92,7 +92,7 @@ fn holder(grant: &Grant) -> String {
     secret.or(account).or(oidc).or(password).unwrap_or_default()
 }
 
-fn grants(tenant: &TenantRef, object: &Tenant) -> Markup {
+fn grants(tenant: &TenantRef, object: &Tenant) -> Html {
     if object.spec.grants.is_empty() {
         return view::empty(Icon::Lock, "No grants", "Add `spec.grants` to give a program its own permissions.");
     }
@@ -122,7 +122,7 @@ fn grants(tenant: &TenantRef, object: &Tenant) -> Markup {
 }
 
 /// `command` lists all items.
-fn listing<T>(listing: &Loaded<Listing<T>>, header: &[&str], command: &str, row: impl Fn(&T) -> Markup) -> Markup {
+fn listing<T>(listing: &Loaded<Listing<T>>, header: &[&str], command: &str, row: impl Fn(&T) -> Html) -> Html {
     view::loaded(listing, |listing| {
         html! {
             @if listing.items.is_empty() { p.footnote { "None." } }
@@ -134,7 +134,7 @@ fn listing<T>(listing: &Loaded<Listing<T>>, header: &[&str], command: &str, row:
     })
 }
 
-fn tokens(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+fn tokens(data: &Arc<Data>, tenant: &TenantRef) -> Html {
     let header = ["Name", "Permissions", "Created by", "Created", "Expires"];
     let body = listing(&data.tokens(tenant), &header, "token ls", |token| {
         html! {
@@ -148,7 +148,7 @@ fn tokens(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
     view::panel("tokens", "Tokens", "", &body)
 }
 
-fn users(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+fn users(data: &Arc<Data>, tenant: &TenantRef) -> Html {
     let body = listing(&data.users(tenant), &["Name", "Permissions", "Created"], "user ls", |user| {
         html! {
             td { strong { (user.username) } }
@@ -159,7 +159,7 @@ fn users(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
     view::panel("users", "Users", "", &body)
 }
 
-fn audit(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+fn audit(data: &Arc<Data>, tenant: &TenantRef) -> Html {
     let body = listing(
         &data.audit(tenant),
         &["Action", "Target", "Actor", "Time", ">Revision"],

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Event;
 use kube::ResourceExt;
 use kvfleet_crds::{KvBackup, KvBackupStatus};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{backups, health, observed, restore::Restore};
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
     output::count,
 };
 
-pub fn render(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &RestoreQuery) -> Markup {
+pub fn render(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &RestoreQuery) -> Html {
     view::loaded(&data.backups_in(kubernetes, &id.namespace), |objects| {
         let object = objects.items.iter().find(|object| object.name_any() == id.name);
         match object.map(|object| &object.0) {
@@ -31,7 +31,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &Resto
     })
 }
 
-fn with_object(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &RestoreQuery, backup: &KvBackup) -> Markup {
+fn with_object(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &RestoreQuery, backup: &KvBackup) -> Html {
     let summary = &BackupSummary::of(backup);
     let status = &backup.status.clone().unwrap_or_default();
     let (tone, reason, message) = backups::state(summary);
@@ -62,7 +62,7 @@ fn with_object(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &Rest
     }
 }
 
-fn tiles(backup: &KvBackup, status: &KvBackupStatus, summary: &BackupSummary) -> Markup {
+fn tiles(backup: &KvBackup, status: &KvBackupStatus, summary: &BackupSummary) -> Html {
     let spec = &backup.spec;
     let (tone, drill) = backups::drill(backup);
     let earliest = units::or_none(status.earliest_point.as_ref(), |time| units::relative(time.0));
@@ -80,7 +80,7 @@ fn tiles(backup: &KvBackup, status: &KvBackupStatus, summary: &BackupSummary) ->
     } }
 }
 
-fn details(backup: &KvBackup, status: &KvBackupStatus) -> Markup {
+fn details(backup: &KvBackup, status: &KvBackupStatus) -> Html {
     let spec = &backup.spec;
     let facts = [
         ("Repository", Some(spec.repository.to_string())),

@@ -5,7 +5,7 @@ use kvfleet_crds::{
     KvBackup,
     conditions::{self, ConditionType, Reason},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{health, observed, standby};
 use crate::{
@@ -54,7 +54,7 @@ pub fn drill(backup: &KvBackup) -> (Tone, String) {
     }
 }
 
-pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
+pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Html {
     let is_match = |backup: &BackupSummary| {
         let name = format!("{}/{}", backup.namespace.as_deref().unwrap_or_default(), backup.name);
         view::matches(filter, &[&name, backup.cluster.as_deref().unwrap_or_default(), state(backup).1])
@@ -82,7 +82,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     }
 }
 
-pub fn of_cluster(backups: &Loaded<Backups>, cluster: &ClusterSummary) -> Markup {
+pub fn of_cluster(backups: &Loaded<Backups>, cluster: &ClusterSummary) -> Html {
     let empty = || html! { p.footnote { (Icon::Info) "This cluster has no KvBackup." } };
     let list = view::loaded(backups, |objects| {
         table(objects, |backup| backup.is_of(cluster)).unwrap_or_else(empty)
@@ -91,7 +91,7 @@ pub fn of_cluster(backups: &Loaded<Backups>, cluster: &ClusterSummary) -> Markup
 }
 
 /// Returns `None` if no backup is shown.
-fn table(objects: &Backups, is_shown: impl Fn(&BackupSummary) -> bool) -> Option<Markup> {
+fn table(objects: &Backups, is_shown: impl Fn(&BackupSummary) -> bool) -> Option<Html> {
     let all = objects
         .items
         .iter()
@@ -107,7 +107,7 @@ fn table(objects: &Backups, is_shown: impl Fn(&BackupSummary) -> bool) -> Option
     })
 }
 
-fn row(summary: &BackupSummary, backup: Option<&KvBackup>) -> Markup {
+fn row(summary: &BackupSummary, backup: Option<&KvBackup>) -> Html {
     let id = BackupId {
         namespace: summary.namespace.clone().unwrap_or_default(),
         name: summary.name.clone(),

@@ -1,7 +1,7 @@
 //! One cluster: its health, topology, load, tenants and events.
 
 use k8s_openapi::{api::core::v1::Event, jiff::Timestamp};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{backups, costs, health, load, moves, observed, retained, standby, tenants};
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Renders a page of a cluster, or the reason why the cluster cannot be read.
-pub fn with_summary(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, render: impl FnOnce(&ClusterSummary) -> Markup) -> Markup {
+pub fn with_summary(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, render: impl FnOnce(&ClusterSummary) -> Html) -> Html {
     let summary = observed::cluster(data, kubernetes, id);
     view::loaded(&data.cluster(kubernetes, id), |objects| match summary {
         Some(summary) => render(&summary),
@@ -35,7 +35,7 @@ pub fn with_summary(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, render
     })
 }
 
-pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
+pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Html {
     let backups = data.backups_in(kubernetes, &id.namespace);
     let standbys = standby::summaries(data, kubernetes, &data.restores_in(kubernetes, &id.namespace));
     with_summary(data, kubernetes, id, |cluster| {
@@ -123,7 +123,7 @@ pub fn member_disk(cluster: &ClusterSummary, member: &MemberSummary, sample: Opt
     (used, free.map(|free| free.min(limit)))
 }
 
-fn shard(id: &ClusterId, cluster: &ClusterSummary, shard: &ShardSummary, sample: Option<&Sample>) -> Markup {
+fn shard(id: &ClusterId, cluster: &ClusterSummary, shard: &ShardSummary, sample: Option<&Sample>) -> Html {
     let no_primary = if cluster.outdated.is_some() {
         "Primary unknown"
     } else {
@@ -150,7 +150,7 @@ fn shard(id: &ClusterId, cluster: &ClusterSummary, shard: &ShardSummary, sample:
     } }
 }
 
-fn member(id: &ClusterId, cluster: &ClusterSummary, member: &MemberSummary, sample: Option<&Sample>) -> Markup {
+fn member(id: &ClusterId, cluster: &ClusterSummary, member: &MemberSummary, sample: Option<&Sample>) -> Html {
     let measured = sample.and_then(|sample| sample.members.iter().find(|one| one.name == member.name));
     let (tone, state) = health::of_member(member);
     let (used, free) = member_disk(cluster, member, sample);
@@ -167,7 +167,7 @@ fn member(id: &ClusterId, cluster: &ClusterSummary, member: &MemberSummary, samp
     } }
 }
 
-fn details(cluster: &ClusterSummary) -> Markup {
+fn details(cluster: &ClusterSummary) -> Html {
     let window = cluster.maintenance_window.as_ref().map(|window| match &window.next_opening {
         _ if window.open => "Open".to_owned(),
         Some(time) => format!("Opens {}", units::relative(time.0)),

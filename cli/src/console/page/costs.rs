@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     console::view::{
@@ -34,7 +34,7 @@ const MINUTES: usize = 15;
 const MAX_QUOTA_CALLOUTS: usize = 3;
 
 /// Returns the cells below [`HEADER`].
-pub fn cells(costs: &TenantCosts) -> Markup {
+pub fn cells(costs: &TenantCosts) -> Html {
     html! {
         td.meter { (view::share(&millicores(costs.cores), costs.share)) }
         td.number { (millicores(costs.recent.cores)) }
@@ -48,7 +48,7 @@ pub fn cells(costs: &TenantCosts) -> Markup {
 }
 
 /// Draws the cost and the requests of the first few `tenants`, by minute.
-pub fn charts(activity: &Activity, names: &TenantNames, tenants: &[&str]) -> Markup {
+pub fn charts(activity: &Activity, names: &TenantNames, tenants: &[&str]) -> Html {
     let minutes = activity
         .reports
         .iter()
@@ -88,14 +88,14 @@ pub fn charts(activity: &Activity, names: &TenantNames, tenants: &[&str]) -> Mar
 }
 
 /// Shows only incidents.
-pub fn diagnosis_callouts<'a>(diagnoses: impl IntoIterator<Item = &'a Diagnosis>) -> Markup {
+pub fn diagnosis_callouts<'a>(diagnoses: impl IntoIterator<Item = &'a Diagnosis>) -> Html {
     html! { @for diagnosis in diagnoses.into_iter().filter(|diagnosis| diagnosis.is_incident()) {
         @let body = view::message(&format!("{}. {}.", diagnosis.evidence, diagnosis.remedy));
         (view::callout(Tone::Warning, &format!("Latency: {}", diagnosis.summary), &html! { span.sentence { (body) } }))
     } }
 }
 
-pub fn quota_callouts(warnings: &[QuotaWarning]) -> Markup {
+pub fn quota_callouts(warnings: &[QuotaWarning]) -> Html {
     html! { @for warning in warnings.iter().take(MAX_QUOTA_CALLOUTS) {
         @let (tone, title) = quota_state(warning);
         (view::callout(tone, title, &html! { span.sentence { (view::message(&format!("{}.", warning.message))) } }))

@@ -1,7 +1,7 @@
 //! All clusters, the least healthy first.
 
 use kvfleet_crds::cluster::MemberRole;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{backups, health, observed, standby};
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
 
 const MAX_PIPS: usize = 9;
 
-pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
+pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Html {
     let mut objects = data.clusters(kubernetes);
     let clusters = observed::clusters(data, kubernetes);
     let backups = data.backups(kubernetes);
@@ -88,7 +88,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     }
 }
 
-fn tiles(clusters: &[ClusterSummary]) -> Markup {
+fn tiles(clusters: &[ClusterSummary]) -> Html {
     let with = |health| clusters.iter().filter(|cluster| cluster.verdict.health == health).count() as u64;
     let sum = |field: fn(&ClusterSummary) -> u64| clusters.iter().map(field).sum::<u64>();
     let ready = sum(|cluster| cluster.ready_members.into());
@@ -112,7 +112,7 @@ fn tiles(clusters: &[ClusterSummary]) -> Markup {
     } }
 }
 
-fn row(cluster: &ClusterSummary) -> Markup {
+fn row(cluster: &ClusterSummary) -> Html {
     let namespace = cluster.namespace.clone().unwrap_or_default();
     let name = cluster.name.clone();
     let id = ClusterId { namespace, name };

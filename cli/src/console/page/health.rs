@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::Condition};
 use kvfleet_crds::{cluster::MemberRole, variant_name};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     console::{
@@ -50,7 +50,7 @@ pub fn of_tenant(readiness: &Readiness) -> (Tone, &str) {
     }
 }
 
-pub fn role(member: &MemberSummary) -> Markup {
+pub fn role(member: &MemberSummary) -> Html {
     html! { @match member.role {
         Some(MemberRole::Primary) => span.tag.primary { (Icon::Star) "Primary" },
         Some(role) => span.tag { (variant_name(&role)) },
@@ -59,12 +59,12 @@ pub fn role(member: &MemberSummary) -> Markup {
 }
 
 /// The share of a member's volume that is in use, without its reserve.
-pub fn disk(used: Option<u64>, free: Option<u64>) -> Markup {
+pub fn disk(used: Option<u64>, free: Option<u64>) -> Html {
     view::quota(used, used.zip(free).map(|(used, free)| used.saturating_add(free)), units::size)
 }
 
 /// `is_outdated` means that the pods or the members contradict the conditions.
-pub fn conditions(conditions: &[Condition], is_outdated: bool) -> Markup {
+pub fn conditions(conditions: &[Condition], is_outdated: bool) -> Html {
     let tone = |condition: &Condition| match (condition.type_.as_str(), condition.status.as_str()) {
         (_, status) if is_outdated || status == "Unknown" => Tone::Unknown,
         ("Degraded" | "Stalled" | "CertificateExpiring" | "MajorityOnOneNode", "True") => Tone::Warning,
@@ -90,7 +90,7 @@ pub fn conditions(conditions: &[Condition], is_outdated: bool) -> Markup {
     view::panel("conditions", "Conditions", if is_outdated { "Outdated" } else { "" }, &body)
 }
 
-pub fn events(events: &Loaded<Objects<Event>>, is_relevant: impl Fn(&Event) -> bool) -> Markup {
+pub fn events(events: &Loaded<Objects<Event>>, is_relevant: impl Fn(&Event) -> bool) -> Html {
     let body = view::loaded(events, |events| {
         let relevant = events.items.iter().filter(|event| is_relevant(event));
         let mut events: Vec<_> = relevant.map(|event| EventSummary::of(event)).collect();
@@ -116,7 +116,7 @@ pub fn events(events: &Loaded<Objects<Event>>, is_relevant: impl Fn(&Event) -> b
 }
 
 /// Says why a list covers only one namespace.
-pub fn scope_note<K>(objects: &Objects<K>) -> Markup {
+pub fn scope_note<K>(objects: &Objects<K>) -> Html {
     html! { @if let Some((namespace, reason)) = &objects.limited_to {
         p.footnote { (Icon::Lock) span { "Only namespace " strong { (namespace) } " is shown: " (reason.message) "." } }
     } }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvfleet_api::{access::Scope, account::Whoami};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{largest, record};
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
     sizes::{KeyPage, ListedKey},
 };
 
-pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Html {
     let caller = data.caller(tenant);
     let alternatives = caller.value.as_ref().and_then(|caller| readable_instead(caller, &query.prefix));
     let sizes = query.size_scan.map(|number| data.largest(tenant, &query.prefix, number));
@@ -74,7 +74,7 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
 }
 
 /// A scan reads every key with the prefix, so it starts only on request.
-fn scan_button(tenant: &TenantRef, query: &KeyQuery, number: u32) -> Markup {
+fn scan_button(tenant: &TenantRef, query: &KeyQuery, number: u32) -> Html {
     let url = tenant.keys_url(KeyQuery {
         size_scan: Some(number),
         ..query.select(None)
@@ -94,7 +94,7 @@ fn readable_instead<'a>(caller: &'a Whoami, prefix: &str) -> Option<Vec<&'a str>
 }
 
 /// Lists the readable prefixes that match the search, or all if none does.
-fn readable_folders(tenant: &TenantRef, query: &KeyQuery, prefixes: &[&str]) -> Markup {
+fn readable_folders(tenant: &TenantRef, query: &KeyQuery, prefixes: &[&str]) -> Html {
     if prefixes.is_empty() {
         return view::empty(
             Icon::Lock,
@@ -114,13 +114,13 @@ fn readable_folders(tenant: &TenantRef, query: &KeyQuery, prefixes: &[&str]) -> 
     }
 }
 
-fn folder_row(tenant: &TenantRef, query: &KeyQuery, prefix: &str, name: &Markup) -> Markup {
+fn folder_row(tenant: &TenantRef, query: &KeyQuery, prefix: &str, name: &Html) -> Html {
     html! { a.row.folder href=(tenant.keys_url(query.at(prefix))) data-key=(format!("{prefix:?}/")) {
         (Icon::Folder) span.name.mono.exact { (name) } (Icon::Chevron)
     } }
 }
 
-fn delimiters(tenant: &TenantRef, query: &KeyQuery) -> Markup {
+fn delimiters(tenant: &TenantRef, query: &KeyQuery) -> Html {
     let choices = [
         (DEFAULT_DELIMITER, "/", "Folders by slash"),
         (":", ":", "Folders by colon"),
@@ -133,7 +133,7 @@ fn delimiters(tenant: &TenantRef, query: &KeyQuery) -> Markup {
     } } }
 }
 
-fn folder_path(tenant: &TenantRef, query: &KeyQuery) -> Markup {
+fn folder_path(tenant: &TenantRef, query: &KeyQuery) -> Html {
     let folder = query.folder_of(&query.prefix);
     let steps = folder.split_inclusive(query.delimiter.as_str()).scan(0, |end, name| {
         *end += name.len();
@@ -147,7 +147,7 @@ fn folder_path(tenant: &TenantRef, query: &KeyQuery) -> Markup {
     } }
 }
 
-fn list(tenant: &TenantRef, query: &KeyQuery, page: &KeyPage) -> Markup {
+fn list(tenant: &TenantRef, query: &KeyQuery, page: &KeyPage) -> Html {
     let folder = query.folder_of(&query.prefix);
     let name = |key: &str| view::marked(key.strip_prefix(folder).filter(|name| !name.is_empty()).unwrap_or(key));
     let with_cursor = |cursor| tenant.keys_url(KeyQuery { cursor, ..query.clone() });
@@ -189,7 +189,7 @@ fn list(tenant: &TenantRef, query: &KeyQuery, page: &KeyPage) -> Markup {
     }
 }
 
-fn changes(tenant: &TenantRef, query: &KeyQuery, activity: &Activity) -> Markup {
+fn changes(tenant: &TenantRef, query: &KeyQuery, activity: &Activity) -> Html {
     html! {
         @if activity.changes.is_empty() {
             p.footnote { (Icon::Pulse) "Watching. Writes and deletes with this prefix appear here." }

@@ -1,7 +1,7 @@
 //! The largest folders and keys under the prefix of the key browser.
 
 use kvfleet_api::usage::Usage;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     console::{
@@ -20,14 +20,14 @@ enum Measure {
     Keys,
 }
 
-pub fn render(report: &Loaded<SizeReport>, usage: Option<&Usage>, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+pub fn render(report: &Loaded<SizeReport>, usage: Option<&Usage>, tenant: &TenantRef, query: &KeyQuery) -> Html {
     let finished = report.current().filter(|report| report.is_complete);
     let note = finished.map_or_else(String::new, |_| format!("Scanned {} ago", age(report.confirmed.elapsed())));
     let body = view::loaded(report, |report| rankings(report, usage, tenant, query));
     view::panel("largest", "Largest folders and keys", &note, &body)
 }
 
-fn rankings(report: &SizeReport, usage: Option<&Usage>, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+fn rankings(report: &SizeReport, usage: Option<&Usage>, tenant: &TenantRef, query: &KeyQuery) -> Html {
     let largest = &report.largest;
     let folder_url = |prefix: &str| {
         let delimiter = if prefix.ends_with(':') { ":" } else { DEFAULT_DELIMITER };
@@ -55,7 +55,7 @@ fn rankings(report: &SizeReport, usage: Option<&Usage>, tenant: &TenantRef, quer
     }
 }
 
-fn progress(report: &SizeReport, usage: Option<&Usage>) -> Markup {
+fn progress(report: &SizeReport, usage: Option<&Usage>) -> Html {
     let total = &report.largest.total;
     // The number of keys is known only for the whole tenant.
     let expected = usage.filter(|_| total.name.is_empty()).map(|usage| usage.keys.used.max(total.keys));
@@ -72,7 +72,7 @@ fn progress(report: &SizeReport, usage: Option<&Usage>) -> Markup {
 }
 
 /// The bar shows the entry's share of `total`.
-fn row(entry: &Entry, total: &Entry, measure: Measure, usage: Option<&Usage>, url: &str) -> Markup {
+fn row(entry: &Entry, total: &Entry, measure: Measure, usage: Option<&Usage>, url: &str) -> Html {
     let (amount, whole, text, quota) = match measure {
         Measure::Bytes => (entry.bytes, total.bytes, units::size(entry.bytes), usage.map(|usage| usage.storage)),
         Measure::Keys => (entry.keys, total.keys, count(entry.keys, "key"), usage.map(|usage| usage.keys)),

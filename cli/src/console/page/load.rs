@@ -1,7 +1,7 @@
 //! Builds charts and tiles from the history of a cluster's metrics.
 
 use k8s_openapi::jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     console::{
@@ -27,7 +27,7 @@ pub struct Plotter<'a> {
 }
 
 /// Shows charts, or the reason why there are none.
-pub fn panel(history: &Loaded<History>, charts: impl FnOnce(&Plotter<'_>) -> Markup) -> Markup {
+pub fn panel(history: &Loaded<History>, charts: impl FnOnce(&Plotter<'_>) -> Html) -> Html {
     let end = current(history).map_or_else(Timestamp::now, |sample| sample.time);
     let body = view::loaded(history, |history| {
         let ages = history.iter().map(|sample| end.duration_since(sample.time).as_secs_f64().max(0.0));
@@ -40,7 +40,7 @@ pub fn panel(history: &Loaded<History>, charts: impl FnOnce(&Plotter<'_>) -> Mar
 }
 
 /// Names the members that the latest sample lacks.
-pub fn missing_members(sample: Option<&Sample>) -> Markup {
+pub fn missing_members(sample: Option<&Sample>) -> Html {
     let members = sample.iter().flat_map(|sample| &sample.members);
     let failures: Vec<_> = members
         .filter_map(|member| Some((member.name.as_str(), member.error.as_ref()?)))
@@ -52,7 +52,7 @@ pub fn missing_members(sample: Option<&Sample>) -> Markup {
     } }
 }
 
-pub fn tiles(rates: Option<Rates>) -> Markup {
+pub fn tiles(rates: Option<Rates>) -> Html {
     let detail = |label: &str, text: Option<String>| html! { @match text { Some(text) => { (label) (text) }, None => "No current data" } };
     let requests = units::or_none(rates, |rates| units::rate(rates.requests_per_second));
     let failures = rates.map(|rates| {
@@ -78,13 +78,13 @@ impl Plotter<'_> {
         }
     }
 
-    pub fn chart(&self, title: &str, unit: Unit, series: Vec<Series>) -> Markup {
+    pub fn chart(&self, title: &str, unit: Unit, series: Vec<Series>) -> Html {
         let ages = &self.ages;
         Chart { title, unit, ages, series }.render()
     }
 
     /// Draws the requests and the latency of a cluster, a member or a tenant.
-    pub fn traffic(&self, rates: impl Fn(&Sample) -> Option<Rates>) -> Markup {
+    pub fn traffic(&self, rates: impl Fn(&Sample) -> Option<Rates>) -> Html {
         let series = |name, color, field: fn(Rates) -> Option<f64>| self.series(name, color, |sample| field(rates(sample)?));
         let requests = vec![
             series("All", "blue", |rates| Some(rates.requests_per_second)),

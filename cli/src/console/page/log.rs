@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::member::{self, Tab};
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
     output::{count, escape, escape_lines},
 };
 
-pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str, query: &LogQuery) -> Markup {
+pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str, query: &LogQuery) -> Html {
     let choice = |text, other: LogQuery| (text, id.log_url(pod, other.clone()), other == *query);
     let levels = [("All", false), ("Warnings", true)];
     let levels = levels.map(|(text, only_warnings)| {
@@ -85,7 +85,7 @@ fn is_match(line: &LogLine, query: &LogQuery) -> bool {
 }
 
 /// The key keeps a selection on its line while new lines arrive.
-fn row(line: &LogLine) -> Markup {
+fn row(line: &LogLine) -> Html {
     html! { li data-key=(BuildHasherDefault::<DefaultHasher>::new().hash_one(line)) {
         @if let Some(time) = line.time { time title=(time.to_string()) { (time.strftime("%b %d %T%.3f").to_string()) } }
         @if let Some(level) = &line.level { span.tag.(tone(line).class()) { (escape(level)) } }

@@ -1,6 +1,6 @@
 //! One member: its role, lag, disk and load.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{cluster, costs, health, load, observed, tenants};
 use crate::{
@@ -31,8 +31,8 @@ pub fn with_heading(
     id: &ClusterId,
     pod: &str,
     tab: Tab,
-    render: impl FnOnce(&ClusterSummary, &MemberSummary) -> Markup,
-) -> Markup {
+    render: impl FnOnce(&ClusterSummary, &MemberSummary) -> Html,
+) -> Html {
     cluster::with_summary(data, kubernetes, id, |summary| {
         let Some(member) = summary.members().find(|member| member.name == pod) else {
             return view::failure(&Error::not_found(format!("the status of {} lists no member {pod}", id.name)));
@@ -52,7 +52,7 @@ pub fn with_heading(
     })
 }
 
-pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -> Markup {
+pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -> Html {
     with_heading(data, kubernetes, id, pod, Tab::Overview, |summary, member| {
         let history = data.history(kubernetes, id);
         let sample = load::current(&history);
@@ -96,7 +96,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -
     })
 }
 
-fn charts(plotter: &load::Plotter<'_>, pod: &str) -> Markup {
+fn charts(plotter: &load::Plotter<'_>, pod: &str) -> Html {
     let chart = |title, name, unit, color, field: fn(&MemberSample) -> Option<f64>| {
         plotter.chart(title, unit, vec![plotter.series(name, color, |sample| field(sample.member(pod)?))])
     };

@@ -1,7 +1,7 @@
 //! The moves of a cluster's tenants, and why they are blocked.
 
 use kvfleet_crds::{cluster::MovePhase, variant_name};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     console::view::{self, Tone, units},
@@ -12,7 +12,7 @@ fn tone(entry: &MoveSummary) -> Tone {
     if entry.reason.is_some() { Tone::Warning } else { Tone::Busy }
 }
 
-fn details(entry: &MoveSummary) -> Markup {
+fn details(entry: &MoveSummary) -> Html {
     let state = match entry.phase {
         MovePhase::Pending => entry.message.as_deref().unwrap_or_default(),
         MovePhase::Copying => "The source serves the tenant.",
@@ -27,7 +27,7 @@ fn details(entry: &MoveSummary) -> Markup {
     )
 }
 
-pub fn panel(moves: &[MoveSummary]) -> Markup {
+pub fn panel(moves: &[MoveSummary]) -> Html {
     let body = html! { @for entry in moves {
         tr data-key={ (entry.tenant) "/" (entry.from) } {
             td { (entry.tenant) }
@@ -49,7 +49,7 @@ pub fn panel(moves: &[MoveSummary]) -> Markup {
 }
 
 /// Shows a move on the page of its tenant.
-pub fn callout(entry: &MoveSummary) -> Markup {
+pub fn callout(entry: &MoveSummary) -> Html {
     let title = format!(
         "Move from shard {} to shard {}: {}",
         entry.from,

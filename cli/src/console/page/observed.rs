@@ -1,7 +1,7 @@
 //! The summaries of clusters, after their status is checked against their pods and their members' responses.
 
 use k8s_openapi::api::core::v1::Pod;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::load;
 use crate::{
@@ -53,7 +53,7 @@ pub fn clusters(data: &Data, kubernetes: &Kubernetes) -> Option<Vec<ClusterSumma
 }
 
 /// Names the first cluster with an outdated status, for a page that shows other objects of the same operator.
-pub fn callout(clusters: &[ClusterSummary]) -> Markup {
+pub fn callout(clusters: &[ClusterSummary]) -> Html {
     html! { @if let Some(warning) = clusters.iter().find_map(ClusterSummary::outdated_warning) {
         (view::callout(Tone::Warning, "This page may be outdated", &view::message(&warning)))
     } }

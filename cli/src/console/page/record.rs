@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kvfleet_api::record::Kind;
 use kvfleet_client::data::Record;
 use kvfleet_redis::value::Type;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, value::RawValue};
 
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     sized_record::SizedRecord,
 };
 
-pub fn render(record: &Loaded<Option<SizedRecord>>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+pub fn render(record: &Loaded<Option<SizedRecord>>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Html {
     let found = record.value.as_deref().and_then(Option::as_ref);
     let has_value = found.is_some_and(|found| found.record.value.is_some());
     html! {
@@ -66,7 +66,7 @@ fn by_score(value: &[u8]) -> Option<String> {
     Some(format!("{{{}}}", entries.join(",")))
 }
 
-fn large_collection(record: &Record) -> Markup {
+fn large_collection(record: &Record) -> Html {
     let name = kind_name(&record.kind, record.content_type.as_deref());
     let title = format!("A {name} of {}", count(record.count.unwrap_or(0), "element"));
     view::empty(
@@ -76,7 +76,7 @@ fn large_collection(record: &Record) -> Markup {
     )
 }
 
-fn details(SizedRecord { record, size }: &SizedRecord, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+fn details(SizedRecord { record, size }: &SizedRecord, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Html {
     let bytes = record.value.as_deref().unwrap_or_default();
     let formats = value::formats(bytes);
     let chosen = query.format.filter(|format| formats.contains(format));

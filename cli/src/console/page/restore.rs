@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::{KvBackup, KvBackupStatus};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     connect::Kubernetes,
@@ -31,7 +31,7 @@ pub struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    pub fn render(&self, data: &Data, kubernetes: &Kubernetes) -> Markup {
+    pub fn render(&self, data: &Data, kubernetes: &Kubernetes) -> Html {
         let now = Timestamp::now();
         let time = self.time(now);
         let timeline = self.timeline(now, time.clone().ok().flatten());
@@ -112,7 +112,7 @@ impl Restore<'_> {
         })
     }
 
-    fn fields(&self, data: &Data, kubernetes: &Kubernetes) -> Markup {
+    fn fields(&self, data: &Data, kubernetes: &Kubernetes) -> Html {
         let query = self.query;
         let objects = data.tenants(kubernetes, &self.id.namespace).value;
         let readable = objects
@@ -145,7 +145,7 @@ impl Restore<'_> {
         } }
     }
 
-    fn result(&self, data: &Data, kubernetes: &Kubernetes, timeline: &Timeline) -> Markup {
+    fn result(&self, data: &Data, kubernetes: &Kubernetes, timeline: &Timeline) -> Html {
         if timeline.chosen.is_some_and(|time| time < timeline.start) {
             let remedy = html! { "Choose " (timeline.start.to_string()) " or later." };
             return view::callout(Tone::Warning, "This time is before the earliest recovery point", &remedy);

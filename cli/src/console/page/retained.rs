@@ -1,13 +1,13 @@
 //! The data that a cluster retains without a Tenant.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     console::view::{self, units},
     fleet::retained::RetainedSummary,
 };
 
-pub fn panel(retained: &RetainedSummary) -> Markup {
+pub fn panel(retained: &RetainedSummary) -> Html {
     let body = html! { @for data in &retained.tenants {
         tr data-key=(data.id) {
             td { (data.name) }

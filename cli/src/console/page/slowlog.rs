@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     console::{
@@ -15,7 +15,7 @@ use crate::{
 
 const MAX_REQUESTS: usize = 10;
 
-pub fn panels(log: &Loaded<SlowLog>) -> Markup {
+pub fn panels(log: &Loaded<SlowLog>) -> Html {
     let threshold = log
         .value
         .as_ref()
@@ -29,7 +29,7 @@ pub fn panels(log: &Loaded<SlowLog>) -> Markup {
     }
 }
 
-fn requests(log: &SlowLog) -> Markup {
+fn requests(log: &SlowLog) -> Html {
     let header = [
         "Time",
         "Operation",
@@ -59,7 +59,7 @@ fn requests(log: &SlowLog) -> Markup {
     }
 }
 
-fn request_row(entry: &MemberSlowRequest) -> Markup {
+fn request_row(entry: &MemberSlowRequest) -> Html {
     let request = &entry.request;
     html! { tr data-key=(format!("{} {}", entry.member, request.id)) {
         td.muted { (units::time(entry.time())) }
@@ -78,7 +78,7 @@ fn request_row(entry: &MemberSlowRequest) -> Markup {
     } }
 }
 
-fn hot_keys(log: &SlowLog) -> Markup {
+fn hot_keys(log: &SlowLog) -> Html {
     if log.hot_keys.is_empty() {
         return view::empty(Icon::Key, "No hot keys", "A key appears here when it is requested often.");
     }

@@ -3,7 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use kube::core::DeserializeGuard;
 use kvfleet_crds::{KvRestore, variant_name};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::health;
 use crate::{
@@ -40,7 +40,7 @@ pub fn summaries(data: &Data, kubernetes: &Kubernetes, restores: &Loaded<Restore
 }
 
 /// Lists the standbys that match `filter`, the least healthy first. It is empty if there are none.
-pub fn list(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
+pub fn list(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Html {
     let restores = data.restores(kubernetes);
     let mut standbys = match summaries(data, kubernetes, &restores) {
         Some(Ok(standbys)) => standbys,
@@ -65,7 +65,7 @@ pub fn list(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     } }
 }
 
-fn row(standby: &StandbySummary) -> Markup {
+fn row(standby: &StandbySummary) -> Html {
     let verdict = &standby.verdict;
     let cluster = standby.cluster.clone().map(|name| ClusterId {
         namespace: standby.namespace.clone(),
@@ -81,7 +81,7 @@ fn row(standby: &StandbySummary) -> Markup {
     } }
 }
 
-pub fn panel(standby: &StandbySummary) -> Markup {
+pub fn panel(standby: &StandbySummary) -> Html {
     let header = ["Tenant", "Lag", "Recovery point", "Verified", "Primary"];
     let body = html! {
         @for note in standby.notes() { p.footnote { (Icon::Warning) (view::message(&note)) } }
@@ -92,7 +92,7 @@ pub fn panel(standby: &StandbySummary) -> Markup {
     view::panel("standby", &format!("Standby {}", standby.name), &standby.state(), &body)
 }
 
-fn tenant(tenant: &StandbyTenantSummary) -> Markup {
+fn tenant(tenant: &StandbyTenantSummary) -> Html {
     html! { tr data-key=(tenant.name) {
         td { (tenant.name) }
         td data-label="Lag" { @if tenant.is_behind() { (view::status(Tone::Warning, &tenant.lag())) } @else { (tenant.lag()) } }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kube::ResourceExt;
 use kvfleet_api::usage::Usage;
 use kvfleet_crds::{Tenant, variant_name};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{costs, health, load, moves, observed, slowlog, tenants::ClusterTenants};
 use crate::{
@@ -27,7 +27,7 @@ use crate::{
     output,
 };
 
-pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Html {
     match data.tenant_object(tenant).zip(data.kubernetes()) {
         Some((object, kubernetes)) => view::loaded(&object, |object| with_object(data, kubernetes, tenant, object)),
         None => {
@@ -56,7 +56,7 @@ pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
     }
 }
 
-fn browse(tenant: &TenantRef) -> Markup {
+fn browse(tenant: &TenantRef) -> Html {
     html! { a.button.primary href=(tenant.keys_url(KeyQuery::default())) { (Icon::Key) "Browse keys" } }
 }
 
@@ -73,7 +73,7 @@ fn with_usage(summary: TenantSummary, usage: &Usage) -> TenantSummary {
     }
 }
 
-fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, object: &Tenant) -> Markup {
+fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, object: &Tenant) -> Html {
     let usage = data.usage(tenant);
     let cluster = ClusterId::of_tenant(object);
     let namespace = object.namespace().unwrap_or_default();
@@ -166,7 +166,7 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
 }
 
 /// Shows the last 20 to 30 seconds, which need no tenant metrics.
-fn recent_tiles(costs: &TenantCosts) -> Markup {
+fn recent_tiles(costs: &TenantCosts) -> Html {
     let recent = &costs.recent;
     let p99 = units::or_none((recent.p99_us > 0).then_some(recent.p99_us), units::micros);
     html! {
@@ -175,7 +175,7 @@ fn recent_tiles(costs: &TenantCosts) -> Markup {
     }
 }
 
-fn quota_tiles(summary: &TenantSummary) -> Markup {
+fn quota_tiles(summary: &TenantSummary) -> Html {
     let tile =
         |label, used, limit, format: fn(u64) -> String| view::tile(label, &units::or_none(used, format), &view::quota(used, limit, format));
     html! {
@@ -184,7 +184,7 @@ fn quota_tiles(summary: &TenantSummary) -> Markup {
     }
 }
 
-fn limits(usage: &Usage) -> Markup {
+fn limits(usage: &Usage) -> Html {
     let limits = &usage.limits;
     let when_full = if limits.evicts() {
         "Evict the least recently used keys"

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kube::{ResourceExt, core::DeserializeGuard};
 use kvfleet_crds::Tenant;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{costs, health, observed};
 use crate::{
@@ -30,7 +30,7 @@ fn readable(objects: &Tenants) -> impl Iterator<Item = &Tenant> {
 }
 
 /// Says which tenants the list lacks.
-fn footnotes(objects: &Tenants, listed: usize) -> Markup {
+fn footnotes(objects: &Tenants, listed: usize) -> Html {
     html! {
         @if listed > MAX_ROWS { p.footnote { "Showing the first " (MAX_ROWS) " of " (listed) "." } }
         @if let Some(object) = objects.items.iter().find(|object| object.0.is_err()) {
@@ -40,7 +40,7 @@ fn footnotes(objects: &Tenants, listed: usize) -> Markup {
     }
 }
 
-fn name_cells(id: TenantId, summary: &TenantSummary) -> Markup {
+fn name_cells(id: TenantId, summary: &TenantSummary) -> Html {
     let (tone, text) = match QuotaWarning::of(summary) {
         Some(warning) if summary.readiness.ready => costs::quota_state(&warning),
         _ => health::of_tenant(&summary.readiness),
@@ -51,7 +51,7 @@ fn name_cells(id: TenantId, summary: &TenantSummary) -> Markup {
     }
 }
 
-pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
+pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Html {
     let clusters = observed::clusters(data, kubernetes).unwrap_or_default();
     let list = view::loaded(&data.tenants(kubernetes, &kubernetes.namespace), |objects| {
         let describe = |tenant| (TenantId::of(tenant), ClusterId::of_tenant(tenant), TenantSummary::of(tenant));
@@ -180,7 +180,7 @@ impl ClusterTenants {
     }
 
     /// Lists all tenants, or those of one shard. `sample` must be current.
-    pub fn panel(&self, shard: Option<u32>, sample: Option<&Sample>) -> Markup {
+    pub fn panel(&self, shard: Option<u32>, sample: Option<&Sample>) -> Html {
         let costs = sample.and_then(|sample| Costs::of(&sample.activity, &self.names));
         let mut rows = self.rows(costs.as_ref());
         rows.retain(|row| shard.is_none() || row.summary.shard == shard);

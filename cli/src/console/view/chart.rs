@@ -4,7 +4,7 @@
 
 use std::fmt::Write;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::units;
 
@@ -100,7 +100,7 @@ fn age_label(seconds: u32) -> String {
 }
 
 impl Chart<'_> {
-    pub fn render(&self) -> Markup {
+    pub fn render(&self) -> Html {
         // The time axis is the shortest window that holds the oldest sample.
         let oldest = self.ages.first().copied().unwrap_or_default();
         let [.., longest] = WINDOWS;
@@ -109,11 +109,11 @@ impl Chart<'_> {
     }
 
     /// Draws the last 15 minutes from one value per minute.
-    pub fn render_minutes(&self) -> Markup {
+    pub fn render_minutes(&self) -> Html {
         self.draw(MINUTES_WINDOW, 60.0)
     }
 
-    fn draw(&self, (window, label_step): (u32, usize), interval: f64) -> Markup {
+    fn draw(&self, (window, label_step): (u32, usize), interval: f64) -> Html {
         // The value axis ends at a grid line, and has two to four steps.
         let visible = |series| self.points(series, f64::from(window)).filter_map(|(_, value)| value);
         let highest = self.series.iter().flat_map(visible).fold(0.0, f64::max);
@@ -180,7 +180,7 @@ impl Chart<'_> {
     }
 
     /// Columns that show their values while the pointer is over them.
-    fn readouts(&self, scale: &Scale) -> Markup {
+    fn readouts(&self, scale: &Scale) -> Html {
         let stride = self.ages.len().div_ceil(MAX_READOUTS).max(1);
         let samples = self.ages.iter().enumerate().rev().step_by(stride);
         let width = 100.0 * scale.interval * stride as f64 / scale.window;

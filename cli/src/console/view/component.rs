@@ -1,6 +1,6 @@
 //! Panels, tiles, tables and bars, and the states of their data.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{icon::Icon, units};
 use crate::{
@@ -48,21 +48,21 @@ impl Tone {
     }
 }
 
-pub fn badge(tone: Tone, text: &str) -> Markup {
+pub fn badge(tone: Tone, text: &str) -> Html {
     html! { span.badge.(tone.class()) { (tone.icon()) (text) } }
 }
 
 /// A state within a table or a list.
-pub fn status(tone: Tone, text: &str) -> Markup {
+pub fn status(tone: Tone, text: &str) -> Html {
     html! { span.status.(tone.class()) { (tone.icon()) span { (text) } } }
 }
 
-pub fn callout(tone: Tone, title: &str, body: &Markup) -> Markup {
+pub fn callout(tone: Tone, title: &str, body: &Html) -> Html {
     html! { .callout.(tone.class()) { (tone.icon()) div { strong { (title) } p { (body) } } } }
 }
 
 /// Shows a message of the command line as a sentence, with its `quoted` parts as code.
-pub fn message(text: &str) -> Markup {
+pub fn message(text: &str) -> Html {
     html! { span.message {
         @for (index, part) in escape_lines(text).split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (part) }
@@ -70,7 +70,7 @@ pub fn message(text: &str) -> Markup {
     } }
 }
 
-pub fn heading(title: &str, beside: &Markup, subtitle: &Markup, actions: &Markup) -> Markup {
+pub fn heading(title: &str, beside: &Html, subtitle: &Html, actions: &Html) -> Html {
     html! { header.heading #heading {
         div { .title { h1 { (title) } (beside) } p.subtitle { (subtitle) } }
         .actions { (actions) }
@@ -78,23 +78,23 @@ pub fn heading(title: &str, beside: &Markup, subtitle: &Markup, actions: &Markup
 }
 
 /// `id` keeps the panel's identity across updates.
-pub fn panel(id: &str, title: &str, note: &str, body: &Markup) -> Markup {
+pub fn panel(id: &str, title: &str, note: &str, body: &Html) -> Html {
     html! { section.panel id=(id) aria-label=(title) {
         header { h2 { (title) } @if !note.is_empty() { span.note { (note) } } }
         (body)
     } }
 }
 
-pub fn tile(label: &str, value: &str, detail: &Markup) -> Markup {
+pub fn tile(label: &str, value: &str, detail: &Html) -> Html {
     html! { .tile { .label { (label) } .value { (value) } .detail { (detail) } } }
 }
 
-pub fn empty(icon: Icon, title: &str, text: &str) -> Markup {
+pub fn empty(icon: Icon, title: &str, text: &str) -> Html {
     html! { .empty { .glyph { (icon) } strong { (title) } p { (message(text)) } } }
 }
 
 /// A header that starts with `>` belongs to a column of numbers. If cells have a `data-label`, a narrow window shows rows as cards.
-pub fn table(header: &[&str], rows: &Markup) -> Markup {
+pub fn table(header: &[&str], rows: &Html) -> Html {
     html! { .scroll { table.data {
         thead { tr { @for title in header {
             @match title.strip_prefix('>') {
@@ -107,12 +107,12 @@ pub fn table(header: &[&str], rows: &Markup) -> Markup {
 }
 
 /// Omits the facts that have no value.
-pub fn facts(facts: &[(&str, Option<String>)]) -> Markup {
+pub fn facts(facts: &[(&str, Option<String>)]) -> Html {
     html! { dl.facts { @for (name, value) in facts { @if let Some(value) = value { div { dt { (name) } dd { (value) } } } } } }
 }
 
 /// The script copies the text to the URL's query `parameter`.
-pub fn search(parameter: &str, value: &str, label: &str) -> Markup {
+pub fn search(parameter: &str, value: &str, label: &str) -> Html {
     html! { label.search {
         (Icon::Search)
         input #search type="text" role="searchbox" name=(parameter) value=(value) placeholder=(label) aria-label=(label)
@@ -128,14 +128,14 @@ pub fn matches(filter: &str, fields: &[&str]) -> bool {
 }
 
 /// A choice between links. Each has its text, its URL, and whether it is the current one.
-pub fn segments(label: &str, choices: impl IntoIterator<Item = (&'static str, String, bool)>) -> Markup {
+pub fn segments(label: &str, choices: impl IntoIterator<Item = (&'static str, String, bool)>) -> Html {
     html! { .segments role="group" aria-label=(label) {
         @for (text, url, is_current) in choices { a href=(url) aria-current=[is_current.then_some("true")] { (text) } }
     } }
 }
 
 /// Draws a fraction. It is SVG, because the content security policy forbids inline styles.
-pub fn bar(fraction: f64, class: &str) -> Markup {
+pub fn bar(fraction: f64, class: &str) -> Html {
     let percent = if fraction > 0.0 {
         (fraction * 100.0).clamp(1.5, 100.0)
     } else {
@@ -148,7 +148,7 @@ pub fn bar(fraction: f64, class: &str) -> Markup {
 }
 
 /// Shows an amount with its fraction of a total.
-pub fn share(amount: &str, fraction: f64) -> Markup {
+pub fn share(amount: &str, fraction: f64) -> Html {
     html! { .quota {
         .numbers { span { (amount) } span.muted { (format!("{:.0}%", fraction * 100.0)) } }
         (bar(fraction, "accent"))
@@ -156,7 +156,7 @@ pub fn share(amount: &str, fraction: f64) -> Markup {
 }
 
 /// Shows usage against a limit, and warns from 80%.
-pub fn quota(used: Option<u64>, limit: Option<u64>, format: fn(u64) -> String) -> Markup {
+pub fn quota(used: Option<u64>, limit: Option<u64>, format: fn(u64) -> String) -> Html {
     let Some(used) = used else {
         return html! { span.muted { (units::NONE) } };
     };
@@ -183,7 +183,7 @@ pub fn has_placeholder(html: &str) -> bool {
     html.contains(r#"aria-busy="true""#)
 }
 
-pub fn failure(error: &Error) -> Markup {
+pub fn failure(error: &Error) -> Html {
     let (icon, title) = match error.kind {
         ErrorKind::Denied => (Icon::Lock, "Permission needed"),
         ErrorKind::NotFound => (Icon::Search, "Not found"),
@@ -194,7 +194,7 @@ pub fn failure(error: &Error) -> Markup {
 }
 
 /// Marks data that can no longer be refreshed with its age.
-fn staleness<T>(data: &Loaded<T>) -> Markup {
+fn staleness<T>(data: &Loaded<T>) -> Html {
     html! { @if let (Some(_), Some(error)) = (&data.value, &data.error) {
         p.stale data-key="stale" {
             (Icon::Clock)
@@ -204,7 +204,7 @@ fn staleness<T>(data: &Loaded<T>) -> Markup {
 }
 
 /// Shows data, or else that it is loading or has failed.
-pub fn loaded<T>(data: &Loaded<T>, render: impl FnOnce(&T) -> Markup) -> Markup {
+pub fn loaded<T>(data: &Loaded<T>, render: impl FnOnce(&T) -> Html) -> Html {
     match (&data.value, &data.error) {
         (Some(value), _) => html! { (staleness(data)) (render(value)) },
         (None, Some(error)) => failure(error),
@@ -212,6 +212,6 @@ pub fn loaded<T>(data: &Loaded<T>, render: impl FnOnce(&T) -> Markup) -> Markup 
     }
 }
 
-pub fn placeholder() -> Markup {
+pub fn placeholder() -> Html {
     html! { .placeholder aria-busy="true" role="status" aria-label="Loading" { i {} i {} i {} } }
 }

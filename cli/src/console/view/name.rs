@@ -1,7 +1,7 @@
 //! Shows keys and prefixes, with a mark for each character that could not be seen.
 
 use icu_normalizer::ComposingNormalizerBorrowed;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::output::is_invisible;
 
@@ -25,7 +25,7 @@ fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {
 }
 
 /// Marks spaces at either end, and shows invisible characters as highlighted escapes.
-pub fn marked(text: &str) -> Markup {
+pub fn marked(text: &str) -> Html {
     html! { @for (character, is_marked) in characters(text) {
         @if is_marked {
             span.invisible.space[character == ' '] title=(format!("U+{:04X}", u32::from(character))) {

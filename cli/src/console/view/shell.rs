@@ -1,6 +1,6 @@
 //! The document that every URL loads, and the navigation around a page.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::{
     component::{empty, placeholder},
@@ -29,7 +29,7 @@ pub struct Section {
 }
 
 /// Holds no data, so it needs no secret.
-pub fn document() -> Markup {
+pub fn document() -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -75,7 +75,7 @@ pub fn document() -> Markup {
 }
 
 /// `current` is the URL of the page, without the state of its lists.
-pub fn navigation(sections: &[Section], current: &str) -> Markup {
+pub fn navigation(sections: &[Section], current: &str) -> Html {
     html! { @for section in sections {
         section data-key=(section.kind) {
             @if !section.name.is_empty() { h2 { span { (section.kind) } b { (section.name) } } }
@@ -86,7 +86,7 @@ pub fn navigation(sections: &[Section], current: &str) -> Markup {
     } }
 }
 
-pub fn breadcrumbs(links: &[Link]) -> Markup {
+pub fn breadcrumbs(links: &[Link]) -> Html {
     html! { ol { @for (index, link) in links.iter().enumerate() {
         li { a href=(link.url) aria-current=[(index + 1 == links.len()).then_some("page")] { (link.icon) span { (link.text) } } }
     } } }

@@ -1,7 +1,7 @@
 //! Draws a period of recovery points on a time axis. Positions are percentages, so that text keeps its size in any width.
 
 use k8s_openapi::jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{component::Tone, icon::Icon, units};
 
@@ -53,7 +53,7 @@ impl Timeline {
     }
 
     /// `url` returns the link that chooses a time.
-    pub fn render(&self, url: impl Fn(Timestamp) -> String) -> Markup {
+    pub fn render(&self, url: impl Fn(Timestamp) -> String) -> Html {
         let tick_step = self.step(MAX_TICKS);
         let link_step = self.step(MAX_LINKS);
         let remaining = |time: Timestamp| self.covered_until.as_second() - time.as_second();

@@ -1,7 +1,7 @@
 //! Formats numbers and times for tiles, tables and axes.
 
 use k8s_openapi::jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::output::age;
 
@@ -79,14 +79,14 @@ pub fn relative(time: Timestamp) -> String {
 }
 
 /// Shows a relative time, with the exact one as its tooltip.
-pub fn time(time: Option<Timestamp>) -> Markup {
+pub fn time(time: Option<Timestamp>) -> Html {
     html! { @match time {
         Some(time) => time title=(format!("{time:.0}")) { (relative(time)) },
         None => (NONE),
     } }
 }
 
-pub fn time_of(rfc3339: &str) -> Markup {
+pub fn time_of(rfc3339: &str) -> Html {
     time(rfc3339.parse().ok())
 }
 

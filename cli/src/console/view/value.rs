@@ -1,6 +1,6 @@
 //! Shows a value as text, JSON or hex.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{json, units};
 use crate::{
@@ -28,7 +28,7 @@ pub fn formats(value: &[u8]) -> Vec<ValueFormat> {
 }
 
 /// Shows the start of a long value, and says so. `format` must be one of [`formats`].
-pub fn render(value: &[u8], format: ValueFormat) -> Markup {
+pub fn render(value: &[u8], format: ValueFormat) -> Html {
     let text = str::from_utf8(value).unwrap_or_default();
     let text = text.get(..text.floor_char_boundary(MAX_TEXT_BYTES)).unwrap_or_default();
     let (lines, shown) = match format {
@@ -49,7 +49,7 @@ pub fn render(value: &[u8], format: ValueFormat) -> Markup {
 }
 
 /// Returns the lines, and the number of bytes that they cover.
-fn text_lines(text: &str) -> (Vec<Markup>, usize) {
+fn text_lines(text: &str) -> (Vec<Html>, usize) {
     let lines = || text.split_inclusive('\n').take(MAX_LINES);
     let render = |line: &str| {
         let parts = line.strip_suffix('\n').unwrap_or(line).split_inclusive(['\r', '\t']);
@@ -61,7 +61,7 @@ fn text_lines(text: &str) -> (Vec<Markup>, usize) {
     (lines().map(render).collect(), lines().map(str::len).sum())
 }
 
-fn hex_lines(value: &[u8]) -> (Vec<Markup>, usize) {
+fn hex_lines(value: &[u8]) -> (Vec<Html>, usize) {
     let shown = value.get(..MAX_HEX_BYTES).unwrap_or(value);
     let render = |(row, bytes): (usize, &[u8])| {
         let half = |half: &[u8]| half.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ");
@@ -76,7 +76,7 @@ fn hex_lines(value: &[u8]) -> (Vec<Markup>, usize) {
     (shown.chunks(BYTES_PER_ROW).enumerate().map(render).collect(), shown.len())
 }
 
-fn json_lines(text: &str) -> (Vec<Markup>, usize) {
+fn json_lines(text: &str) -> (Vec<Html>, usize) {
     let mut lines = Vec::new();
     let mut line = Vec::new();
     for token in json::tokens(text) {
@@ -108,7 +108,14 @@ mod tests {
     #[test]
     fn json_is_indented_with_its_tokens_unchanged() {
         let (lines, shown) = json_lines(r#" {"a\\":[12345678901234567890.10, {}],"<b>":"\",", "c":null} "#);
-        let without_tags = |line: &Markup| line.0.split(['<', '>']).step_by(2).collect::<String>().replace("&quot;", "'");
+        let without_tags = |line: &Html| {
+            line.clone()
+                .into_string()
+                .split(['<', '>'])
+                .step_by(2)
+                .collect::<String>()
+                .replace("&quot;", "'")
+        };
         let expected = [
             "{",
             r"  'a\\': [",
@@ -127,8 +134,11 @@ mod tests {
     fn long_value_is_cut_with_a_note() {
         let value = format!("[\"{}\"]", "é".repeat(MAX_TEXT_BYTES));
         for format in formats(value.as_bytes()) {
-            assert!(render(value.as_bytes(), format).0.contains("Showing the first"), "{format:?}");
+            assert!(
+                render(value.as_bytes(), format).into_string().contains("Showing the first"),
+                "{format:?}"
+            );
         }
-        assert!(!render(b"[1]\n", ValueFormat::Json).0.contains("Showing the first"));
+        assert!(!render(b"[1]\n", ValueFormat::Json).into_string().contains("Showing the first"));
     }
 }

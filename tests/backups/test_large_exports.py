@@ -60,21 +60,39 @@ def test_copy_is_identical(site, target, tmp_path, program):
     assert exported(target) == (values, exported(site)[1])
 
 
-@pytest.mark.parametrize("write", [("pop", "jobs"), ("del", "jobs"), ("expire", "jobs", "1h")], ids=lambda words: words[0])
-@pytest.mark.slow
-def test_command_resumes_at_the_first_part(site, tmp_path, write):
-    kv = Command(tmp_path, **site.env())
+@pytest.fixture
+def kv(site, tmp_path):
+    """The plugin, on a tenant with a list that is exported in parts."""
     assert post(site, [{"key": "a", "value": ""}, *in_parts("jobs", "list", elements(MAX_JOINED + 1)), {"key": "z", "value": ""}]).is_success
-    assert "does not expire" in kv("ttl", "jobs").text
-    assert "Redis port" in kv("get", "jobs", code=4).stderr
-    assert "(83 elements)" in kv("mget", "a", "jobs", code=4).text
+    return Command(tmp_path, **site.env())
+
+
+def export_across(kv, site, write):
+    """Breaks an export within the list, after `write`. Returns the exit code, the output and the errors."""
     with Relay(site.members[0], 1 << 20) as relay, kv.background("export", "-f", "out", "-ojson", "--endpoint", relay.endpoint) as process:
         relay.wait_until_stalled()
         kv(*write)
         relay.cut()
-        assert process.wait(TIMEOUT) == 0, process.stderr.read()
-        assert json.load(process.stdout)["resumed"] == 1
-    assert joined((tmp_path / "out").read_bytes()) == exported(site)
+        return process.wait(TIMEOUT), process.stdout.read(), process.stderr.read()
+
+
+@pytest.mark.slow
+def test_command_resumes_at_the_first_part(kv, site, tmp_path):
+    assert "does not expire" in kv("ttl", "jobs").text
+    assert "Redis port" in kv("get", "jobs", code=4).stderr
+    assert "(83 elements)" in kv("mget", "a", "jobs", code=4).text
+    expected = exported(site)
+    code, summary, errors = export_across(kv, site, ("put", "a", "later"))
+    assert code == 0, errors
+    assert json.loads(summary)["resumed"] == 1
+    assert joined((tmp_path / "out").read_bytes()) == expected
+
+
+@pytest.mark.parametrize("write", [("pop", "jobs"), ("del", "jobs"), ("expire", "jobs", "1h")], ids=lambda words: words[0])
+@pytest.mark.slow
+def test_command_fails_if_the_list_changes_between_its_parts(kv, site, tmp_path, write):
+    code, _, errors = export_across(kv, site, write)
+    assert (code, b"revision-compacted" in errors, (tmp_path / "out").exists()) == (4, True, False), errors
 
 
 @pytest.mark.slow

@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import re
 from dataclasses import replace
 from functools import partial
 from urllib.parse import quote
@@ -34,6 +35,12 @@ def has_fields(found, expected):
     assert {name: found.get(name) for name in expected} == expected
 
 
+def replayed_content(response):
+    """The part of a response that a retry repeats. A pop from an empty list counts `ttl_seconds` from the time of the retry."""
+    is_empty_pop = b'"kind":"list","count":0,' in response.content and response.content.endswith(b',"values":[]}')
+    return re.sub(rb'"ttl_seconds":\d+', b"", response.content) if is_empty_pop else response.content
+
+
 class Writer:
     def __init__(self, target, store):
         self.target, self.store, self.rng = target, store, target.rng
@@ -58,7 +65,7 @@ class Writer:
         while self.replayable:
             send, first = self.replayable.pop()
             again = send()
-            assert (again.status_code, again.content) == (first.status_code, first.content)
+            assert (again.status_code, replayed_content(again)) == (first.status_code, replayed_content(first))
 
     def new(self):
         kind = self.rng.choice(list(values.MEDIA_TYPES))

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct NetworkPolicy {
     /// Whether to create a NetworkPolicy. Default true.
     ///
-    /// It opens the peer port only to members, and the admin port also to the operator and to backup and restore pods. Members may
-    /// connect only to each other, DNS and the `otlp` collector.
+    /// It opens the peer port only to members, and the admin port also to the operator and to the pods of backups, restores and moves.
+    /// Members may connect only to each other, DNS and the `otlp` collector.
     #[serde(default = "enabled")]
     pub enabled: bool,
 

@@ -178,7 +178,7 @@ pub enum LogFormat {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Maintenance {
-    /// While true, the operator changes only status, the label of the primary's pod and certificates. Default false.
+    /// While true, the operator updates only status, certificates, issuers' keys, and which pods the Services select. Default false.
     ///
     /// The members keep serving. `Ready` is false while a change waits for the pause to end. The cluster's Tenants wait too
     /// (`Accepted=Unknown, reason=ClusterPaused`): none is placed, changed, released or destroyed. One exception: the KvCluster still

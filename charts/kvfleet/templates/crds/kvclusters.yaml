@@ -1012,7 +1012,7 @@ spec:
                   paused:
                     default: false
                     description: |-
-                      While true, the operator changes only status, the label of the primary's pod and certificates. Default false.
+                      While true, the operator updates only status, certificates, issuers' keys, and which pods the Services select. Default false.
 
                       The members keep serving. `Ready` is false while a change waits for the pause to end. The cluster's Tenants wait too (`Accepted=Unknown, reason=ClusterPaused`): none is placed, changed, released or destroyed. One exception: the KvCluster still releases volumes that must be kept (`whenDeleted: Retain`).
                     type: boolean
@@ -1251,7 +1251,7 @@ spec:
                     description: |-
                       Whether to create a NetworkPolicy. Default true.
 
-                      It opens the peer port only to members, and the admin port also to the operator and to backup and restore pods. Members may connect only to each other, DNS and the `otlp` collector.
+                      It opens the peer port only to members, and the admin port also to the operator and to the pods of backups, restores and moves. Members may connect only to each other, DNS and the `otlp` collector.
                     type: boolean
                   metricsFrom:
                     description: 'Sources allowed on the metrics port, as `from` in a NetworkPolicy. Default: the cluster''s namespace.'

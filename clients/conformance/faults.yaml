@@ -31,6 +31,8 @@
   - {call: fault, with: {name: slow}}
   - {call: get, with: {key: a}, copies: 120, cancel_within: 0.1}
   - {call: put, with: {key: a, value: one}, copies: 120, cancel_within: 0.3}
+  # The delay of this write lets the earlier ones arrive. Otherwise, one could arrive during the next scenario.
+  - {call: delete, with: {key: absent}}
   - {call: fault, with: {name: none}}
   - {call: add, with: {key: n, amount: 1}, gives: {value: 1}}
   - {call: get, with: {key: n}, gives: {value: "1"}}
@@ -42,7 +44,7 @@
   - {call: lock_and_unlock, with: {key: $copy, ttl: 60}, copies: 25, cancel_within: 0.5}
   # The delay of this write lets the earlier ones arrive.
   - {call: delete, with: {key: absent}}
-  - {call: count, gives: 0, within: 10}
+  - {call: scan, gives: {items: []}, within: 10}
   - {call: lock_and_unlock, with: {key: "0", ttl: 60}}
 
 - scenario: a write whose reply is lost is applied once and returns its result

@@ -200,4 +200,4 @@ def test_manifests_of_the_guide_connect_an_application(cluster):
     put_secret(cluster, "shop-redis", password)
     put_tenant(cluster, "shop", **with_password["spec"])
     assert connect_as(cluster, "default", password) == "+OK"
-    assert cluster.secret("shop-kv-credentials").keys() == {"tenant", "endpoint", "host", "port"}
+    assert cluster.secret("shop-kv-credentials").keys() == {"tenant", "endpoint", "tlsEndpoint", "ca.crt", "host", "port"}
